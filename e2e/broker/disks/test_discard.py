@@ -101,12 +101,12 @@ def test_block_without_a_good_copy_costs_only_its_records(start_cluster, replica
     restart(nodes, {})
     assert assert_only_the_block_fails(partition, ctl, RECORDS + 1) == lost
 
-    # Intact records cannot be discarded, either alone or along with the block.
+    # The offsets must cover the whole block, and intact records among them are kept.
     ctl.error_of(f"{discard_command(0, 3)} --yes")
-    ctl.error_of(f"{discard_command(lost[0], lost[-1] + 1)} --yes")
+    ctl.error_of(f"{discard_command(lost[0], lost[-1] - 1)} --yes")
     assert lost_offsets(ctl) == lost
 
-    ctl.confirm(discard_command(lost[0], lost[-1]))
+    ctl.confirm(discard_command(0, RECORDS))
     kept = [number for number in range(RECORDS + 2) if number not in lost]
     assert_serves(partition.read(), kept)
     wait_until_healthy(ctl)
@@ -126,7 +126,8 @@ def test_discard_is_refused_while_the_only_good_copy_is_down(start_cluster):
     stop(intact)
     damage_everywhere(damaged, IN_SECOND_RUN)
     wait_for_storage_error(partition, IN_SECOND_RUN)
-    assert "--force" in ctl.error_of(f"{discard_command(IN_SECOND_RUN, IN_SECOND_RUN)} --yes")
+    wait_for_finding(ctl, "broker 3 may have a copy")
+    assert "--force" in ctl.error_of(f"{discard_command(0, RECORDS)} --yes")
 
     start(intact)
     assert_serves_all(partition)

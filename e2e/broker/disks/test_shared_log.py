@@ -25,6 +25,7 @@ pytestmark = [
     pytest.mark.expect_warnings(
         "shared log is corrupt; vacating the segment",
         "cannot read an entry",
+        "replica is corrupt and stays offline.*quarantined",
         *REBUILT,
         *MOVE_INTERRUPTED,
     ),

@@ -65,7 +65,10 @@ fn sealing_skips_dropped_records() {
     drop_below(&harness, Offset(20));
     assert!(harness.runs(1).is_empty());
 
-    harness.seal(&[1]).expect("seal");
+    // Each call handles at most one run's worth of entries.
+    for _ in 0..3 {
+        harness.seal(&[1]).expect("seal");
+    }
     assert_eq!(harness.runs(1)[0].base_offset, Offset(140));
     assert_gone(&harness, Offset(139));
     harness.check_contiguous(1, Offset(140), 10_000);

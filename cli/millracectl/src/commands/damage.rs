@@ -65,7 +65,8 @@ pub async fn discard(options: DiscardOptions, session: &Session) -> Result<()> {
                 outcomes.push(fields! { broker: broker, discarded: Vec::from_iter(ranges) });
             }
             Err(error) if error.code().is_some() && !error.is_retriable() => {
-                return Err(error).with_context(|| format!("broker {broker}"));
+                let hint = "--force is only for a replica whose broker will not return";
+                return Err(error).with_context(|| format!("broker {broker} refused ({hint})"));
             }
             Err(error) => unreachable = Some((broker, error)),
         }
@@ -76,7 +77,10 @@ pub async fn discard(options: DiscardOptions, session: &Session) -> Result<()> {
     }
     match unreachable {
         Some((broker, error)) => Err(error).with_context(|| {
-            format!("broker {broker} has not answered; if it is still at work, `cluster health` shows the result")
+            format!(
+                "no replica has reported discarded records, and broker {broker} has not answered \
+                 (`cluster health` shows what is still damaged)"
+            )
         }),
         None => bail!("no replica has unrepaired records at offsets {range}"),
     }
