@@ -65,6 +65,8 @@ const DISK_FULL: &[&str] = &[
     "disk is full",
     "need more disk space",
     "no storage space",
+    "rewriting a run needs",
+    "the disk is too full to copy the records that are kept",
     "log directory stalled or full",
 ];
 
