@@ -26,6 +26,7 @@ CLUSTER_STARTING = (
 BROKER_DOWN = (
     *CLUSTER_STARTING,
     "broker disconnected",
+    "broker is sick.*stale_metadata",
     "truncating the torn tail of the log",
     "cannot write transaction markers to all partitions",
     "inbound connection from broker failed",

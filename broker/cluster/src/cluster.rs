@@ -11,6 +11,7 @@ use crate::quorum::Quorum;
 use crate::quorum::metadata_snapshot::MetadataSnapshots;
 use crate::repair::RepairManager;
 use crate::services::Services;
+use crate::sickness::SicknessMonitor;
 use crate::space::SpaceCoordinator;
 use futures_util::future::join_all;
 use millrace_config::BrokerConfig;
@@ -52,6 +53,7 @@ pub(crate) struct Components {
     pub metadata_snapshots: Arc<MetadataSnapshots>,
     pub leadership: Arc<Leadership>,
     pub space: Arc<SpaceCoordinator>,
+    pub sickness: Arc<SicknessMonitor>,
     pub repairs: Arc<RepairManager>,
     pub isr: Arc<IsrManager>,
     pub balancer: Balancer,
@@ -90,6 +92,8 @@ impl Cluster {
         self.components.isr.spawn_isr_monitor();
         self.components.quorum.spawn_quorum_maintenance();
         self.leadership().spawn_disk_monitor();
+        self.leadership().spawn_demotion_enforcer();
+        self.components.sickness.spawn_checks();
         self.components.space.spawn_reporter();
         self.components.repairs.spawn_repairs();
         self.components.isr.spawn_corruption_monitor();
@@ -218,6 +222,10 @@ impl Cluster {
 
     pub fn leaders(&self) -> &LeaderCache {
         &self.components.leadership.leaders
+    }
+
+    pub fn sickness(&self) -> &SicknessMonitor {
+        &self.components.sickness
     }
 
     pub fn repairs(&self) -> &Arc<RepairManager> {

@@ -17,6 +17,7 @@ use crate::quorum::{
     ForwardCommandRequest, JoinRequest, SyncedPositionsNotification,
 };
 use crate::repair::RepairRecordsRequest;
+use crate::sickness::{VitalsRequest, WallClockRequest};
 use crate::slot::ComponentSlot;
 use crate::space::SpaceReportRequest;
 use bytes::Bytes;
@@ -155,6 +156,8 @@ impl PeerHandler for Dispatcher {
         if cluster.leadership.health.on_keepalive(from, &body) {
             cluster.liveness.publish_change();
         }
+        let is_sick = cluster.leadership.condition(from).is_slow();
+        cluster.snapshot_transfer.set_sick(from, is_sick);
     }
 
     fn on_raft_messages(&self, from: BrokerId, messages: Vec<(RaftGroupId, Message)>) {
@@ -236,6 +239,15 @@ async fn route_request(
         ShutdownNoticeRequest::KIND => {
             let handler =
                 async |ShutdownNoticeRequest| cluster.liveness.record_shutdown_notice(from);
+            responder.serve(body, handler).await;
+        }
+
+        VitalsRequest::KIND => {
+            let handler = |VitalsRequest| ready(cluster.sickness.vitals());
+            responder.serve(body, handler).await;
+        }
+        WallClockRequest::KIND => {
+            let handler = |WallClockRequest| ready(millrace_process::clock::system_ms());
             responder.serve(body, handler).await;
         }
 

@@ -13,7 +13,8 @@
 //! 5. [`leadership`] tracks and announces partition leaders, fails over when a broker goes down,
 //!    transfers leadership away from a stalled disk or a broker that is shutting down, and restores
 //!    preferred leaders.
-//! 6. `space` keeps partitions working while disks are full, and `repair` replaces damaged runs.
+//! 6. `space` keeps partitions working while disks are full, `repair` replaces damaged runs, and
+//!    `sickness` finds out whether this broker is slow, has a stale view or has a wrong clock.
 //! 7. `isr` tracks in-sync replicas, keeps each partition's raft membership in line with the
 //!    metadata, and rebuilds corrupt replicas.
 //! 8. [`balancing`] moves replicas and leaders to even out the load and to drain brokers.
@@ -51,6 +52,7 @@ mod quorum;
 pub mod reconcile;
 mod repair;
 mod services;
+mod sickness;
 mod slot;
 mod space;
 mod statuses;
@@ -73,6 +75,7 @@ pub use quorum::{
 };
 pub use repair::{DamageReport, DiscardError};
 pub use services::Services;
+pub use sickness::{SicknessMonitor, SicknessStats, ViewUse};
 
 use balancing::Balancer;
 use cluster::Components;
@@ -267,6 +270,11 @@ impl ClusterBuilder {
             liveness.clone(),
             leadership.clone(),
         ));
+        let sickness = Arc::new(SicknessMonitor::new(
+            context.clone(),
+            liveness.clone(),
+            leadership.clone(),
+        ));
         let repairs = Arc::new(RepairManager::new(context.clone(), leadership.clone()));
         let isr = Arc::new(IsrManager::new(
             context.clone(),
@@ -298,6 +306,7 @@ impl ClusterBuilder {
             metadata_snapshots,
             leadership,
             space,
+            sickness,
             repairs,
             isr,
             balancer,

@@ -15,4 +15,5 @@ pub mod memory_plan;
 pub mod metrics;
 pub mod ports;
 pub mod recent;
+pub mod recent_duration;
 pub mod varint;

@@ -199,6 +199,9 @@ impl GroupCoordinators {
     }
 
     async fn expire_offsets(&self) {
+        if !millrace_process::clock::is_trusted() {
+            return;
+        }
         self.for_each(|state_machine, now, effects| state_machine.expire(now, effects));
         if injected::is_active(InjectedBug::ExpiryBlocksSettings) {
             for coordinator in self.ready() {

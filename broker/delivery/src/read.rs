@@ -142,13 +142,9 @@ impl BatchReader<'_> {
         read: impl FnOnce(PartitionHandle) -> Result<T, ReadError> + Send + 'static,
     ) -> Result<T, ApiError> {
         let handle = self.handle.clone();
-        match self
-            .service
-            .parts
-            .replica_access
-            .read_from_disk(self.holder, move || read(handle))
-            .await
-        {
+        let access = &self.service.parts.replica_access;
+        let reading = access.read_from_disk(self.holder, move || read(handle));
+        match millrace_serving::unless_disk_hangs(self.handle, reading).await? {
             Ok(result) => Ok(result?),
             Err(error) => Err(ApiError::new(
                 ErrorCode::UnknownServerError,

@@ -20,7 +20,7 @@ use std::collections::BTreeMap;
 pub struct MetadataChange {
     #[prost(
         oneof = "ChangeKind",
-        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29, 30"
+        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29, 30, 31"
     )]
     pub kind: Option<ChangeKind>,
     #[prost(message, optional, tag = "100")]
@@ -74,6 +74,8 @@ pub enum ChangeKind {
     TokensChanged(TokensChanged),
     #[prost(message, tag = "30")]
     PromotionChanged(PromotionRecord),
+    #[prost(message, tag = "31")]
+    DemotionsChanged(DemotionsChanged),
 }
 
 impl ChangeKind {
@@ -121,6 +123,7 @@ impl ChangeKind {
             | ChangeKind::ScramChanged(_)
             | ChangeKind::TokensChanged(_)
             | ChangeKind::BrokerStatesChanged(_)
+            | ChangeKind::DemotionsChanged(_)
             | ChangeKind::TopicPinChanged(_)
             | ChangeKind::PromotionChanged(_)
             | ChangeKind::RemoteChanged(_) => MillraceVersion::Base.level(),
@@ -188,6 +191,14 @@ pub struct BrokerRecord {
     pub memory_bytes: u64,
     #[prost(bool, tag = "13")]
     pub has_authorizer: bool,
+}
+
+#[derive(Clone, PartialEq, prost::Message)]
+pub struct DemotionsChanged {
+    #[prost(int32, repeated, tag = "1")]
+    pub brokers: Vec<BrokerId>,
+    #[prost(bool, tag = "2")]
+    pub is_demoted: bool,
 }
 
 #[derive(Clone, PartialEq, prost::Message)]
@@ -409,6 +420,8 @@ pub struct MetadataSnapshot {
     /// The brokers that are not active.
     #[prost(message, repeated, tag = "43")]
     pub broker_states: Vec<BrokerStateRecord>,
+    #[prost(int32, repeated, tag = "44")]
+    pub demoted_brokers: Vec<BrokerId>,
     #[prost(message, optional, tag = "50")]
     pub last_rewind: Option<RewindRecord>,
     #[prost(message, optional, tag = "51")]

@@ -28,6 +28,11 @@ pub enum MetadataCommand {
         brokers: BTreeSet<BrokerId>,
         state: BrokerState,
     },
+    /// Sets whether brokers lead only where no other replica can.
+    SetDemotions {
+        brokers: BTreeSet<BrokerId>,
+        is_demoted: bool,
+    },
     /// Records whether all log directories of a broker are cordoned.
     SetLogDirsCordoned {
         broker: BrokerId,

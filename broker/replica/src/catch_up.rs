@@ -129,7 +129,7 @@ impl PartitionHandle {
         let group = self.shared.group;
         let exported = self
             .shared
-            .read_storage(|log_dir| export::entries(log_dir, group, from, upto, max_bytes))
+            .read_from_disk(|log_dir| export::entries(log_dir, group, from, upto, max_bytes))
             .inspect_err(|error| self.shared.check_corruption(error))?;
         let Some(mut batch) = exported else {
             return Ok(None);

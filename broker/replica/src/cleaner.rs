@@ -9,7 +9,7 @@ use crate::cleanup_plan;
 use crate::compaction::{self, CompactionReport};
 use millrace_common::append_times::AppendTimes;
 use millrace_partition::Positions;
-use millrace_process::clock::now_ms;
+use millrace_process::clock::{self, now_ms};
 use millrace_storage::{aborted, damage};
 use parking_lot::Mutex;
 use std::sync::Arc;
@@ -79,7 +79,7 @@ pub(super) fn run(host: &LogDirHost, control: &CleanerControl, requests: &Receiv
         let options = control.options.lock().clone();
         let is_due =
             request.is_ok() || has_backlog || due(&mut checked_at, options.cleaner_backoff);
-        if is_due && !host.log_thread.has_failed() {
+        if is_due && !host.log_thread.has_failed() && clock::is_trusted() {
             has_backlog = compact_all(host, &options, &mut throttle);
         }
         if let Ok(done) = request {

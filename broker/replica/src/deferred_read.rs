@@ -38,9 +38,16 @@ impl DeferredRead {
         self.planned.read_cached()
     }
 
+    pub fn replica(&self) -> &PartitionHandle {
+        &self.handle
+    }
+
     /// Reads all remaining batches from wherever they are now. Blocks on disk I/O.
     pub fn read_rest(mut self) -> Result<Vec<Bytes>, DeferredReadError> {
+        let log_dir = self.handle.shared.location().log_dir.clone();
+        let timed = log_dir.latency.start_read();
         let mut parts = Vec::from_iter(std::iter::from_fn(|| self.planned.read_blocking()));
+        drop(timed);
 
         let mut from = self.planned.position();
         let mut remaining = self.planned.remaining_bytes();

@@ -135,6 +135,12 @@ impl PartitionHandle {
         })
     }
 
+    /// Returns whether a read in the replica's directory hangs.
+    pub fn has_hung_read(&self) -> bool {
+        let log_dir = &self.shared.location().log_dir;
+        log_dir.latency.current_read_duration() >= crate::HUNG_READ_THRESHOLD
+    }
+
     /// Returns the age of the in-progress step of the replica's raft worker.
     pub fn current_step_duration(&self) -> Duration {
         let directory = self.shared.host();
@@ -311,7 +317,10 @@ impl PartitionHandle {
         isolation: FetchIsolation,
         max_bytes: u64,
     ) -> Option<DeferredRead> {
-        self.defer(from, isolation, max_bytes, planned_read::plan_sealed)
+        self.defer(from, isolation, max_bytes, |log_dir, group, range| {
+            let _timed = log_dir.latency.start_read();
+            planned_read::plan_sealed(log_dir, group, range)
+        })
     }
 
     fn defer(
@@ -360,7 +369,7 @@ impl PartitionHandle {
         let group = self.shared.group;
         let read = self
             .shared
-            .read_storage(|log_dir| read::records(log_dir, group, range));
+            .read_from_disk(|log_dir| read::records(log_dir, group, range));
         read.or_else(|error| {
             // Retention may have dropped the records between the range check and the read.
             self.check_local(range.from, range.upto)?;
@@ -378,7 +387,7 @@ impl PartitionHandle {
     ) -> Result<Vec<AbortedTransaction>, ReadError> {
         let group = self.shared.group;
         let recent = self.view().aborted_in(from, to);
-        let found = self.shared.read_storage(|log_dir| {
+        let found = self.shared.read_from_disk(|log_dir| {
             let found = aborted::in_range(log_dir, group, from, to, recent.clone())?;
             read::check_no_hole(log_dir, group, from).map(|()| found)
         });
@@ -438,7 +447,7 @@ impl PartitionHandle {
             let group = self.shared.group;
             let read = self
                 .shared
-                .read_storage(|log_dir| read::by_timestamp(log_dir, group, timestamp_ms, range));
+                .read_from_disk(|log_dir| read::by_timestamp(log_dir, group, timestamp_ms, range));
             let read = match read {
                 Ok(read) => read,
                 // Retention may have advanced the log start in the meantime.

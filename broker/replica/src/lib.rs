@@ -22,6 +22,7 @@ mod cleanup_plan;
 pub mod compaction;
 mod deferred_read;
 mod deletion;
+mod disk_latency;
 mod erasure;
 mod failure;
 mod faults;
@@ -62,6 +63,7 @@ pub use backend::StorageBackend;
 pub use backpressure::{Backpressure, MAX_BACKPRESSURE_DELAY};
 pub use catch_up::ImportError;
 pub use deferred_read::{DeferredRead, DeferredReadError, next_offset};
+pub use disk_latency::HUNG_READ_THRESHOLD;
 pub use groups::LeadershipOp;
 pub use handle::{AppendError, PartitionHandle, ReadError};
 pub use maintenance::MaintenanceOptions;
@@ -210,6 +212,9 @@ pub struct Engine {
 pub struct LogDirStatus {
     pub path: String,
     pub stats: LogDirStats,
+    /// How long the oldest write and the oldest read in progress have taken.
+    pub write_duration: Duration,
+    pub read_duration: Duration,
     pub log_bytes: u64,
     pub log_budget_bytes: u64,
     /// `None` if the size of the column families is unavailable.

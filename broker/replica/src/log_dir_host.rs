@@ -109,6 +109,8 @@ impl LogDirHost {
         LogDirStatus {
             path: self.path.clone(),
             stats: self.log_dir.stats(),
+            write_duration: self.log_thread.current_write_duration(),
+            read_duration: self.log_dir.latency.current_read_duration(),
             log_bytes: self.log_dir.log.bytes(),
             log_budget_bytes: self.log_dir.log_budget_bytes(),
             column_family_bytes: self.log_dir.runs.disk_bytes().ok(),

@@ -20,7 +20,7 @@ use crate::cleanup_plan;
 use millrace_common::ports::{Ack, RaftGroupId};
 use millrace_partition::Role;
 use millrace_partition::signals::MAX_RECENT_ABORTED;
-use millrace_process::clock::now_ms;
+use millrace_process::clock::{self, now_ms};
 use millrace_storage::retention;
 use millrace_storage::runs::close;
 use millrace_storage::seal::Checkpoint;
@@ -309,7 +309,7 @@ fn run(
             enforce_retention(host, &partitions);
         }
 
-        if due(&mut producers_at, options.producer_expiry_check_interval) {
+        if clock::is_trusted() && due(&mut producers_at, options.producer_expiry_check_interval) {
             let now_ms = now_ms();
             let ids = host.log_dir.groups.ids();
             host.query(&ids, move |_, visit| visit.machine.expire_producers(now_ms));
@@ -384,7 +384,9 @@ pub(super) fn enforce_retention(host: &LogDirHost, partitions: &[Arc<SharedParti
     led.retain(|shared| shared.view.positions().role == Role::Leader);
     let mut timeout = LOG_START_TIMEOUT;
     for slice in led.chunks(PARTITIONS_PER_SLICE) {
-        let applied = propose_log_starts(host, slice, now_ms());
+        // At time 0 no record is old, and retention by size still applies.
+        let now_ms = if clock::is_trusted() { now_ms() } else { 0 };
+        let applied = propose_log_starts(host, slice, now_ms);
         timeout = wait_for_log_starts(&applied, timeout);
     }
     let local_start = |shared: &SharedPartition| shared.view.positions().local_start;

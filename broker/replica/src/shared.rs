@@ -202,6 +202,18 @@ impl SharedPartition {
         result
     }
 
+    /// Like [`Self::read_storage`], for a read that may wait for the disk. A read that hangs then
+    /// counts against the directory's health.
+    pub fn read_from_disk<T>(
+        &self,
+        read: impl Fn(&LogDir) -> Result<T, storage::Error>,
+    ) -> Result<T, storage::Error> {
+        self.read_storage(|log_dir| {
+            let _timed = log_dir.latency.start_read();
+            read(log_dir)
+        })
+    }
+
     pub fn command(
         &self,
         command: Command,

@@ -35,3 +35,5 @@ pub const DEAD_LETTERS: u16 = 19;
 pub const NEXT_RECORDS: u16 = 20;
 pub const SPACE_REPORT: u16 = 21;
 pub const REPAIR_RECORDS: u16 = 22;
+pub const VITALS: u16 = 23;
+pub const WALL_CLOCK: u16 = 24;

@@ -118,6 +118,13 @@ impl ChangeList<'_> {
             SetBrokerStates { brokers, state } => {
                 self.cluster(format!("set brokers {brokers:?} to {state:?}"));
             }
+            SetDemotions {
+                brokers,
+                is_demoted,
+            } => {
+                let action = if *is_demoted { "demote" } else { "promote" };
+                self.cluster(format!("{action} brokers {brokers:?}"));
+            }
             UnregisterBroker(id) => self.cluster(format!("unregister broker {id}")),
             other => self.cluster(format!("{other:?}")),
         }
@@ -200,6 +207,10 @@ impl ChangeList<'_> {
                     });
                 }
             }
+            DemotionsChanged(changed) => self.command(&MetadataCommand::SetDemotions {
+                brokers: changed.brokers.iter().copied().collect(),
+                is_demoted: changed.is_demoted,
+            }),
             BrokerUnregistered(broker) => self.cluster(format!("unregister broker {}", broker.id)),
             BrokerRegistered(broker) => {
                 self.cluster(format!("move broker {} to {:?}", broker.id, broker.peer));

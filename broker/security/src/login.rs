@@ -4,8 +4,8 @@
 //! credentials in the metadata. The others end with the session's lifetime.
 
 use millrace_metadata::{MetadataImage, ScramLogin};
+use millrace_process::clock;
 use std::collections::BTreeSet;
-use std::time::SystemTime;
 
 /// The result of a connection's latest SASL exchange. The default is for connections without one.
 #[derive(Clone, Debug, Default)]
@@ -41,7 +41,7 @@ impl StoredCredential {
             StoredCredential::Scram(login) if image.scram.has(user, *login) => Ok(()),
             StoredCredential::Scram(_) => Err(AccessRevoked::UserDeleted),
             StoredCredential::Token(id) => match image.tokens.get(id) {
-                Some(token) if crate::scram::token_expiry(token) > SystemTime::now() => Ok(()),
+                Some(token) if token.expiry_ms > clock::now_ms() => Ok(()),
                 _ => Err(AccessRevoked::TokenInvalid(id.clone())),
             },
         }

@@ -8,6 +8,7 @@ use crate::{AuditLog, ListenerSecurity, Login, Principal, StoredCredential, scra
 use millrace_config::SaslSettings;
 use millrace_config::name_limits;
 use millrace_metadata::{MetadataHandle, ScramCredentials, ScramLogin};
+use millrace_process::clock;
 use millrace_sasl::Mechanism;
 use millrace_sasl::kerberos::KerberosAcceptor;
 use millrace_sasl::oauth::TokenValidator;
@@ -333,7 +334,7 @@ impl SaslSession {
             return self.reject(mechanism, Some(&principal), reason).await;
         }
         let token_lifetime =
-            token_expiry.map(|at| at.duration_since(SystemTime::now()).unwrap_or_default());
+            token_expiry.map(|at| at.duration_since(clock::now()).unwrap_or_default());
         let max_lifetime = self.credentials.settings().mechanisms[&mechanism];
         let lifetime = token_lifetime.into_iter().chain(max_lifetime).min();
         // In the response, a lifetime of 0 means that the session never expires.

@@ -14,4 +14,4 @@ pub mod topics;
 
 pub use api_error::ApiError;
 pub use raft_commands::RAFT_SLOT_TIMEOUT;
-pub use replica_access::ReplicaAccess;
+pub use replica_access::{ReplicaAccess, unless_disk_hangs};

@@ -5,12 +5,16 @@ use crate::raft_commands::MAX_RAFT_COMMANDS;
 use millrace_common::metrics::Refusals;
 use millrace_limits::{AllowanceRule, Holder, Pool};
 use millrace_remote::{RemoteReader, RemoteStorage};
+use millrace_replica::PartitionHandle;
 use millrace_wire::ErrorCode;
 use std::sync::Arc;
+use std::time::Duration;
 use tokio::task::JoinError;
 
 /// Half of the runtime's blocking threads, so that the broker's own work always finds one.
 const MAX_DISK_READS: usize = 256;
+
+const HUNG_READ_POLL_INTERVAL: Duration = Duration::from_millis(250);
 
 /// A handle to the pools that bound the clients' work on the local replicas, and to the reader of
 /// the records that have moved to the bucket. Clones share the pools.
@@ -60,5 +64,26 @@ impl ReplicaAccess {
             let reason = "the records are in tiered storage, which is not enabled on this broker";
             ApiError::new(ErrorCode::KafkaStorageError, reason)
         })
+    }
+}
+
+/// Waits for a `read` of `replica`, unless its disk hangs and another broker leads the partition.
+/// The client would otherwise wait for its own timeout before it looks for that leader.
+pub async fn unless_disk_hangs<T>(
+    replica: &PartitionHandle,
+    read: impl Future<Output = T>,
+) -> Result<T, ApiError> {
+    let is_futile = async {
+        while !replica.has_hung_read() || replica.positions().is_serving_leader() {
+            tokio::time::sleep(HUNG_READ_POLL_INTERVAL).await;
+        }
+    };
+    tokio::select! {
+        biased;
+        result = read => Ok(result),
+        () = is_futile => {
+            let reason = "the disk hangs, and this broker does not lead the partition";
+            Err(ApiError::new(ErrorCode::NotLeaderOrFollower, reason))
+        }
     }
 }

@@ -164,6 +164,13 @@ impl TransactionStateMachine {
     /// Aborts the transactions that have been open for longer than their timeouts, and returns
     /// their IDs. Their producers may continue with the new epoch (KIP-588).
     pub fn abort_timed_out(&mut self, step: &mut Step) -> Vec<Name> {
+        // A start in the future is from a wrong clock, and would block readers until then.
+        for id in self.ongoing(|transaction| transaction.start_ms > step.now_ms) {
+            if let Some(transaction) = self.transactions.get_mut(&id) {
+                transaction.start_ms = step.now_ms;
+            }
+        }
+
         let due = self.ongoing(|transaction| {
             step.now_ms - transaction.start_ms > i64::from(transaction.timeout_ms)
         });

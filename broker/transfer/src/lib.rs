@@ -46,6 +46,7 @@ pub use transport::{ResponseFuture, SnapshotTransferRequest, SnapshotTransport};
 use incoming::IncomingTransfers;
 use limits::{MAX_CONCURRENT_READS, TransferLimits};
 use millrace_common::ports::RaftGroupId;
+use millrace_metadata::BrokerId;
 use millrace_process::log_limiter::LogLimiter;
 use millrace_replica::{Engine, PartitionHandle};
 use pacing::ProducerPacing;
@@ -137,6 +138,8 @@ struct Inner {
     /// Permits for reading a transfer batch.
     reads: Semaphore,
     pacing: Mutex<ProducerPacing>,
+    /// Followers on these brokers do not slow any producer.
+    sick_brokers: Mutex<HashSet<BrokerId>>,
     incoming: IncomingTransfers,
     rate_limiter: RateLimiter,
     /// Additional limits for the throttled partitions, outgoing and incoming.
@@ -168,6 +171,7 @@ impl SnapshotTransfer {
                 windows: SendWindows::default(),
                 reads: Semaphore::new(MAX_CONCURRENT_READS),
                 pacing: Mutex::new(ProducerPacing::new(settings.max_backpressure)),
+                sick_brokers: Mutex::default(),
                 incoming: IncomingTransfers::new(settings.limits),
                 rate_limiter: RateLimiter::new(settings.bytes_per_second).with_burst(BACKLOG_BURST),
                 throttled_out: ReplicationThrottle::new(),
@@ -201,6 +205,16 @@ impl SnapshotTransfer {
         self.inner.throttled_in.set(rate, groups);
         let (rate, groups) = reassigned;
         self.inner.reassigned_in.set(rate, groups);
+    }
+
+    /// Records whether another broker reports that it is sick.
+    pub fn set_sick(&self, broker: BrokerId, is_sick: bool) {
+        let mut brokers = self.inner.sick_brokers.lock();
+        if is_sick {
+            brokers.insert(broker);
+        } else {
+            brokers.remove(&broker);
+        }
     }
 
     /// Returns true if repeated transfers have brought a follower no closer to this leader.

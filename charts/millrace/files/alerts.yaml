@@ -232,6 +232,17 @@ groups:
             has {{ $value | humanize1024 }}B left.
           runbook: docs/operations/runbooks.md#millracediskfilling
 
+      - alert: MillraceBrokerSick
+        expr: millrace_broker_symptom == 1
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: A broker is up, but sick.
+          description: >-
+            {{ or $labels.pod $labels.instance }} of {{ $labels.job }} has the symptom
+            {{ $labels.symptom }}.
+          runbook: docs/operations/runbooks.md#millracebrokersick
+
       - alert: MillraceSlowDisk
         expr: histogram_quantile(0.99, rate(millrace_log_sync_duration_seconds_bucket[5m])) > 0.1
         for: 10m

@@ -66,7 +66,8 @@ impl Session {
         let kafka = self.kafka().await?;
         let retry_until = tokio::time::Instant::now() + self.connection.timeout.unwrap_or_default();
         let health = millrace_admin::health::probe(&kafka, retry_until).await;
-        for problem in health.problems() {
+        let symptoms = health.symptoms().into_iter().map(|(_, sentence)| sentence);
+        for problem in health.problems().into_iter().chain(symptoms) {
             output::note(format!("warning: {problem}"));
         }
         if let Some(source) = health.source() {

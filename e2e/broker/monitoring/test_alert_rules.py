@@ -182,6 +182,7 @@ CASES = {
         free_space(rising(-GIB // 4, start=50 * GIB), stored=GIB),
         free_space(rising(-GIB // 64, start=50 * GIB), stored=100 * GIB),
     ],
+    "BrokerSick": single("broker_symptom", 1, 0, briefly(1, 1), symptom="slow_syncs"),
     "SlowDisk": [syncs(fast=90, slow=10), syncs(fast=999, slow=1), syncs(fast=0, slow=0)],
     "WritesStalled": single("log_stall_duration_seconds_sum", rising(12), rising(1)),
     "ReplicasOffline": single("partitions", 1, 0, state="offline")

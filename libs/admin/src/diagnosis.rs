@@ -10,6 +10,7 @@ use futures_util::future::join_all;
 use millrace_client::admin::{ConfigResource, LogDir};
 use millrace_client::health::{BrokerStatus, Health, PROBE_TIMEOUT, QuorumState};
 use millrace_client::wire::ErrorCode;
+use millrace_client::wire::condition_tag::{DemotedBy, Symptom};
 use millrace_client::{Client, Error, Partition, Topic, TopicSelection};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
@@ -19,6 +20,7 @@ use tokio::time::{Instant, timeout_at};
 const MIN_FREE_PERCENT: i64 = 10;
 const MIN_FREE_BYTES: i64 = 10 << 30;
 
+const SICKNESS_RUNBOOK: &str = "docs/operations/runbooks.md#millracebrokersick";
 const MIN_ISR: &str = "min.insync.replicas";
 const MAX_NAMED_PARTITIONS: usize = 5;
 
@@ -68,8 +70,8 @@ pub struct Diagnosis {
     pub topics: Option<Vec<Topic>>,
     /// The most serious finding comes first.
     pub findings: Vec<Finding>,
-    /// Warnings about the balancer and about strays. They do not affect availability, so they are
-    /// not findings.
+    /// Warnings about demotions, the balancer and strays. They do not affect availability, so they
+    /// are not findings.
     pub warnings: Vec<String>,
     /// One entry for each log directory of the Millrace brokers that have answered.
     pub scrubs: Vec<ScrubSummary>,
@@ -88,7 +90,7 @@ pub async fn diagnose(kafka: &Client, deadline: Instant) -> Diagnosis {
 
     let mut findings = check_nodes(&health);
     let mut topics = None;
-    let mut warnings = Vec::new();
+    let mut warnings = describe_demotions(&health);
     let mut scrubs = Vec::new();
     if let Some(source) = health.source() {
         kafka.prefer(source.address.clone());
@@ -238,6 +240,11 @@ fn check_nodes(health: &Health) -> Vec<Finding> {
         findings.push(Severity::Degraded.finding(problem, action));
     }
 
+    for (symptom, problem) in health.symptoms() {
+        let action = format!("{} ({SICKNESS_RUNBOOK}).", remedy_for(symptom));
+        findings.push(Severity::Degraded.finding(problem, action));
+    }
+
     findings.extend(health.disconnected_controllers.iter().map(|id| {
         Severity::Degraded.finding(
             format!("Controller {id} is disconnected from the metadata quorum."),
@@ -246,6 +253,27 @@ fn check_nodes(health: &Health) -> Vec<Finding> {
         )
     }));
     findings
+}
+
+fn remedy_for(symptom: Symptom) -> &'static str {
+    match symptom {
+        Symptom::SlowSyncs | Symptom::HungWrites | Symptom::HungReads => {
+            "Check its volumes and their limits, and replace a volume that stays slow"
+        }
+        Symptom::Starved => "Check its CPU limit, and the other processes on its machine",
+        Symptom::RepeatedStalls => "Check its volumes, and whether its machine pauses or swaps",
+        Symptom::StaleMetadata => "Check its first disk, and its links to the controllers",
+        Symptom::SlowLinks => "Check its network, and consider `millracectl broker demote`",
+        Symptom::WrongClock => "Repair the time service of its machine",
+    }
+}
+
+fn describe_demotions(health: &Health) -> Vec<String> {
+    let mut demoted = health.conditions.clone();
+    demoted.retain(|_, condition| condition.is_demoted_by(DemotedBy::Administrator));
+    let describe =
+        |id| format!("Broker {id} is demoted. Undo that with: millracectl broker promote {id}");
+    demoted.into_keys().map(describe).collect()
 }
 
 /// Reports the steps that affect clients, and adds the others to `warnings`.

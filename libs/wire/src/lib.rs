@@ -36,6 +36,7 @@ pub mod builder;
 pub mod check;
 mod codec;
 pub mod compression;
+pub mod condition_tag;
 pub mod consumer_protocol;
 pub mod control;
 pub mod dynamic_voter;

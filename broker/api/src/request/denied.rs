@@ -39,6 +39,7 @@ macro_rules! explain {
 denied! {
     AddOffsetsToTxnRequest(_, error) => fail!(m::AddOffsetsToTxnResponse, error);
     AddRaftVoterRequest(_, error) => explain!(m::AddRaftVoterResponse, error);
+    AlterBrokerDemotionsRequest(_, error) => explain!(m::AlterBrokerDemotionsResponse, error);
     AlterBrokerStatesRequest(_, error) => explain!(m::AlterBrokerStatesResponse, error);
     AlterTopicPinRequest(_, error) => explain!(m::AlterTopicPinResponse, error);
     DescribeStorageRequest(_, error) => fail!(m::DescribeStorageResponse, error);

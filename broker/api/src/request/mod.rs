@@ -26,6 +26,7 @@ mod pools;
 mod response_errors;
 pub(crate) mod response_frame;
 mod revocation;
+mod stale_view;
 pub(crate) mod table;
 pub(crate) mod throttle;
 mod topic_rules;
@@ -168,6 +169,7 @@ async fn admit_and_decode<R: messages::traits::Request>(
     api: ApiKey,
     body: Bytes,
 ) -> Result<R, String> {
+    ctx.check_view()?;
     ctx.offload_by_size().await;
     let checked = CheckedRequest::<R>::new(body, ctx.version).map_err(|error| error.to_string())?;
     let shape = *checked.shape();

@@ -31,6 +31,7 @@ error_codes! {
     AddOffsetsToTxnResponse: error_code;
     AddPartitionsToTxnResponse: error_code, results_by_transaction.topic_results.results_by_partition.partition_error_code, results_by_topic_v3_and_below.results_by_partition.partition_error_code;
     AddRaftVoterResponse: error_code;
+    AlterBrokerDemotionsResponse: error_code;
     AlterBrokerStatesResponse: error_code;
     AlterClientQuotasResponse: entries.error_code;
     AlterConfigsResponse: responses.error_code;

@@ -77,8 +77,11 @@ impl ResponseFrame {
                 self.0.push_front(FramePart::Deferred(records));
                 break;
             }
-            let rest = tokio::task::spawn_blocking(move || records.read_rest())
+            let replica = records.replica().clone();
+            let reading = tokio::task::spawn_blocking(move || records.read_rest());
+            let rest = millrace_serving::unless_disk_hangs(&replica, reading)
                 .await
+                .map_err(|error| error.message)?
                 .map_err(|error| error.to_string())?
                 .map_err(|error| format!("cannot finish a Fetch response: {error}"))?;
             rest.into_iter().for_each(|bytes| chunk.push(bytes));

@@ -277,4 +277,6 @@ apis! {
         [request(Describe, Cluster)];
     DiscardDamagedRecords: DiscardDamagedRecordsRequest => replicas::discard_damaged_records,
         [request(Alter, Cluster), request(Delete, Topic, topic)];
+    AlterBrokerDemotions: AlterBrokerDemotionsRequest => cluster::alter_broker_demotions,
+        [request(Alter, Cluster)];
 }

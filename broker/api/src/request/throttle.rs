@@ -456,6 +456,7 @@ throttled! {
     AddOffsetsToTxnResponse,
     AddPartitionsToTxnResponse,
     AddRaftVoterResponse,
+    AlterBrokerDemotionsResponse,
     AlterBrokerStatesResponse,
     AlterClientQuotasResponse,
     AlterConfigsResponse,

@@ -77,15 +77,16 @@ impl Leadership {
                 return;
             }
             up.insert(self.context.me);
+            let mut demoted = up.clone();
+            demoted.retain(|broker| self.condition(*broker).is_demoted());
+
             let campaigns = handles
                 .iter()
                 .filter(|handle| {
-                    let members = handle.members();
-                    let alive: Vec<PeerId> = members
-                        .iter()
-                        .filter(|(_, broker)| up.contains(broker))
-                        .map(|(peer, _)| *peer)
-                        .collect();
+                    let mut members = handle.members().to_vec();
+                    members.retain(|(_, broker)| up.contains(broker));
+                    members.sort_by_key(|(_, broker)| demoted.contains(broker));
+                    let alive = Vec::from_iter(members.into_iter().map(|(peer, _)| peer));
                     is_own_slot(slot, reserved_slots, &alive, handle.peer())
                 })
                 .map(|handle| (handle.group(), LeadershipOp::Campaign));

@@ -38,8 +38,10 @@ pub(crate) enum TransferTargets {
     All,
     /// Brokers whose disks are not stalled or full right now.
     NotStuck,
-    /// Brokers whose disks have been healthy for the whole recovery period.
+    /// Brokers that are not demoted, and whose disks have been healthy for the recovery period.
     Healthy,
+    /// Healthy brokers whose replicas do not trail. Raft rejects writes while a target catches up.
+    CaughtUp,
 }
 
 impl Leadership {
@@ -223,7 +225,7 @@ impl Leadership {
 
     /// Returns the number of partitions matching `filter` that are led here and have an eligible
     /// target. If `attempt` is set, also starts a transfer to the target at that position, with
-    /// slow brokers ordered last.
+    /// avoided brokers ordered last.
     pub(crate) fn transfer_partition_leaderships(
         &self,
         engine: &Engine,
@@ -245,15 +247,18 @@ impl Leadership {
             let members = handle.members();
             let mut candidates: Vec<(PeerId, BrokerId)> = members
                 .iter()
-                .filter(|(_, broker)| {
+                .filter(|(peer, broker)| {
                     let is_in_sync = in_sync.as_ref().is_none_or(|ids| ids.contains(broker));
+                    let is_too_far_behind = targets == TransferTargets::CaughtUp
+                        && self.is_trailing(handle.group(), *peer);
                     is_in_sync
+                        && !is_too_far_behind
                         && self.is_eligible(*broker, targets)
                         && self.liveness.is_connected(*broker)
                 })
                 .copied()
                 .collect();
-            candidates.sort_by_key(|(_, broker)| self.health.is_slow(*broker));
+            candidates.sort_by_key(|(_, broker)| self.is_avoided(*broker));
             if candidates.is_empty() {
                 continue;
             }
@@ -273,7 +278,7 @@ impl Leadership {
         match targets {
             TransferTargets::All => true,
             TransferTargets::NotStuck => !self.health.is_stuck(broker),
-            TransferTargets::Healthy => !self.health.is_slow(broker),
+            TransferTargets::Healthy | TransferTargets::CaughtUp => !self.is_avoided(broker),
         }
     }
 
@@ -304,8 +309,8 @@ impl Leadership {
             .collect();
         candidates.sort_by_key(|progress| {
             let broker = self.routes.broker_of(progress.peer);
-            let is_slow = broker.is_some_and(|broker| self.health.is_slow(broker));
-            (is_slow, std::cmp::Reverse(progress.matched))
+            let is_avoided = broker.is_some_and(|broker| self.is_avoided(broker));
+            (is_avoided, std::cmp::Reverse(progress.matched))
         });
         if candidates.is_empty() {
             return false;

@@ -2,15 +2,20 @@
 //! alive. Its leaderships are transferred to other brokers and do not return until it has been
 //! healthy for a while.
 //!
+//! A demoted broker gives up its leaderships in the same way. Keepalives also carry the symptoms
+//! that the module `sickness` has found.
+//!
 //! A raft worker that hangs cannot transfer its leaderships. The broker reports it instead, and the
 //! other brokers then apply raft's timeouts to this broker's replicas.
 
 use super::Leadership;
+use super::elections::scaled_interval;
 use super::failover::TransferTargets;
 use bytes::Bytes;
 use millrace_metadata::BrokerId;
-use millrace_replica::PartitionHandle;
+use millrace_replica::{Engine, PartitionHandle};
 use millrace_rpc::json;
+use millrace_wire::condition_tag::{Condition, DemotedBy};
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -27,7 +32,7 @@ pub(crate) const STALL_THRESHOLD: Duration = Duration::from_secs(1);
 /// After this long, a stalled disk is considered hung. Before that, other disks may be just as
 /// slow, and a transfer costs more syncs than waiting, so leadership only moves to brokers that
 /// have been healthy for a while.
-const HANG_THRESHOLD: Duration = Duration::from_secs(5);
+pub(crate) const HANG_THRESHOLD: Duration = Duration::from_secs(5);
 
 /// A raft worker is hung when one step has taken this long. A busy worker keeps finishing steps.
 const HUNG_STEP_THRESHOLD: Duration = Duration::from_secs(3);
@@ -43,6 +48,18 @@ const RECOVERY_PERIOD: Duration = Duration::from_secs(30);
 /// The number of checks before a transfer is retried with the next target.
 const CHECKS_PER_TARGET: usize = 4;
 
+/// How often a demoted broker looks for leaderships that it has won or could not transfer.
+const DEMOTED_TRANSFER_INTERVAL: Duration = Duration::from_secs(1);
+
+/// A broker's opinion of itself.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct SelfAssessment {
+    /// A [`Condition`] without an administrator's demotion, which is in the metadata.
+    pub condition: u32,
+    /// The broker has not caught up with the active controller for a few seconds.
+    pub is_behind: bool,
+}
+
 /// The health status in a broker's keepalives. It is omitted when the broker is healthy. Later
 /// releases may add fields.
 #[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
@@ -56,10 +73,12 @@ struct HealthReport {
     may_have_losses: bool,
     /// The number of raft workers that hang, plus one if a write hangs.
     hung_threads: usize,
+    #[serde(default)]
+    assessment: SelfAssessment,
 }
 
 #[derive(Debug, Default)]
-pub(crate) struct DiskHealth {
+pub(crate) struct BrokerHealth {
     /// Set while a local disk is stalled or full, and for the recovery period afterwards.
     slow_until: Mutex<Option<Instant>>,
     is_stuck: AtomicBool,
@@ -74,9 +93,12 @@ pub(crate) struct DiskHealth {
     are_losses_recorded: AtomicBool,
     /// The brokers that have connected with a new disk, until they have recorded their losses.
     wiped: Mutex<BTreeSet<BrokerId>>,
+    own_assessment: Mutex<SelfAssessment>,
+    /// The other brokers that report anything but the default.
+    assessments: Mutex<BTreeMap<BrokerId, SelfAssessment>>,
 }
 
-impl DiskHealth {
+impl BrokerHealth {
     /// Marks this broker as shutting down. Other brokers then prefer different transfer targets, so
     /// brokers that stop together do not pass leaderships to each other.
     pub(crate) fn mark_leaving(&self) {
@@ -102,7 +124,11 @@ impl DiskHealth {
         let is_slow = self.slow_until.lock().is_some() || is_leaving;
         let may_have_losses = !self.are_losses_recorded.load(Ordering::Relaxed);
         let hung_threads = self.hung_threads.load(Ordering::Relaxed);
-        if !is_slow && !may_have_losses && hung_threads == 0 {
+        let mut assessment = *self.own_assessment.lock();
+        // A broker that is still starting has not checked its view, and serves no clients.
+        assessment.is_behind |= may_have_losses;
+        let is_well = assessment == SelfAssessment::default();
+        if !is_slow && !may_have_losses && hung_threads == 0 && is_well {
             return Bytes::new();
         }
         json::encode(&HealthReport {
@@ -111,6 +137,7 @@ impl DiskHealth {
             is_leaving,
             may_have_losses,
             hung_threads,
+            assessment,
         })
     }
 
@@ -127,6 +154,12 @@ impl DiskHealth {
         if !report.may_have_losses {
             self.wiped.lock().remove(&from);
         }
+        if report.assessment == SelfAssessment::default() {
+            self.assessments.lock().remove(&from);
+        } else {
+            self.assessments.lock().insert(from, report.assessment);
+        }
+
         let before = if report.is_slow {
             self.slow.lock().insert(from, report)
         } else {
@@ -143,14 +176,26 @@ impl DiskHealth {
     pub(crate) fn on_broker_down(&self, broker: BrokerId) {
         self.slow.lock().remove(&broker);
         self.hung.lock().remove(&broker);
+        self.assessments.lock().remove(&broker);
+    }
+
+    /// Changes what this broker's keepalives say about it.
+    pub(crate) fn reassess(&self, change: impl FnOnce(&mut SelfAssessment)) {
+        change(&mut self.own_assessment.lock());
+    }
+
+    /// Returns the latest opinion that another broker has sent of itself.
+    pub(crate) fn assessment_of(&self, broker: BrokerId) -> SelfAssessment {
+        let assessments = self.assessments.lock();
+        assessments.get(&broker).copied().unwrap_or_default()
     }
 
     fn has_hung_threads(&self, broker: BrokerId) -> bool {
         self.hung.lock().contains_key(&broker)
     }
 
-    /// Returns true if other brokers should be preferred over `broker` as leaders.
-    pub(crate) fn is_slow(&self, broker: BrokerId) -> bool {
+    /// Returns true if `broker` is shutting down, or has recently had a stalled or full disk.
+    fn is_slow(&self, broker: BrokerId) -> bool {
         self.slow.lock().contains_key(&broker)
     }
 
@@ -190,6 +235,34 @@ impl DiskHealth {
 }
 
 impl Leadership {
+    /// Returns the symptoms and demotions of `broker`, which may be this broker.
+    pub fn condition(&self, broker: BrokerId) -> Condition {
+        let assessment = if broker == self.context.me {
+            *self.health.own_assessment.lock()
+        } else {
+            self.health.assessment_of(broker)
+        };
+        let image = self.context.metadata.image();
+
+        let mut condition = Condition(assessment.condition);
+        let is_demoted = image.demoted_brokers.contains(&broker);
+        condition.set_demoted_by(DemotedBy::Administrator, is_demoted);
+        condition
+    }
+
+    /// Returns the brokers that are sick or demoted.
+    pub fn conditions(&self) -> BTreeMap<BrokerId, Condition> {
+        let image = self.context.metadata.image();
+        let all = image.brokers.keys().map(|id| (*id, self.condition(*id)));
+        all.filter(|(_, condition)| *condition != Condition::default())
+            .collect()
+    }
+
+    /// Returns true if other brokers should be preferred over `broker` as leaders.
+    pub fn is_avoided(&self, broker: BrokerId) -> bool {
+        self.health.is_slow(broker) || self.condition(broker).is_demoted()
+    }
+
     /// Returns true if `broker` is known to be working, although it may be busy: it is up, reports
     /// no hung thread, is not late with a keepalive, and can be sent the partitions' messages.
     pub(crate) fn is_responsive(&self, broker: BrokerId) -> bool {
@@ -213,6 +286,45 @@ impl Leadership {
         });
     }
 
+    /// Spawns the task that transfers all leaderships to healthy brokers while this one is demoted.
+    pub(crate) fn spawn_demotion_enforcer(self: &Arc<Self>) {
+        let this = self.clone();
+        self.context.tasks.spawn(async move {
+            let enforce = async {
+                let mut attempts = 0;
+                while let Some(engine) = this.context.engine() {
+                    let mut pause = CHECK_INTERVAL;
+                    if this.condition(this.context.me).is_demoted() {
+                        pause = this.transfer_all_leaderships(&engine, attempts).await;
+                        attempts += 1;
+                    } else {
+                        attempts = 0;
+                    }
+                    drop(engine);
+                    tokio::time::sleep(pause).await;
+                }
+            };
+            this.context.stop.run_until_cancelled(enforce).await;
+        });
+    }
+
+    /// Starts the transfers of a demoted broker, and returns the time until the next attempt.
+    async fn transfer_all_leaderships(&self, engine: &Engine, attempt: usize) -> Duration {
+        let attempt = Some(attempt);
+        let targets = TransferTargets::CaughtUp;
+        self.transfer_partition_leaderships(engine, attempt, |_| true, targets);
+        self.transfer_metadata_leadership(engine, &self.context.metadata, attempt, targets)
+            .await;
+
+        let replicas = self
+            .context
+            .metadata
+            .image()
+            .usage
+            .replicas(self.context.me);
+        scaled_interval(DEMOTED_TRANSFER_INTERVAL, replicas)
+    }
+
     /// Checks the disks and transfers leaderships away from unhealthy disks. `checks` counts the
     /// checks since a disk became unhealthy.
     async fn check_disks(&self, checks: &mut usize) {
@@ -233,12 +345,14 @@ impl Leadership {
             .hung_threads
             .store(hung_threads, Ordering::Relaxed);
 
-        let is_stalled = write_duration >= STALL_THRESHOLD;
+        let has_hung_read = engine.has_hung_read();
+        let is_stalled = write_duration >= STALL_THRESHOLD || has_hung_read;
         let is_full = !engine.has_free_space();
         if self.health.update(is_stalled || is_full, Instant::now()) {
             if is_stalled || is_full {
                 tracing::warn!(
                     is_full,
+                    has_hung_read,
                     write_duration = ?write_duration,
                     "log directory stalled or full; transferring its leaderships"
                 )
@@ -260,7 +374,9 @@ impl Leadership {
         if checks.is_multiple_of(CHECKS_PER_TARGET) {
             let attempt = Some(*checks / CHECKS_PER_TARGET);
             let is_stuck = |handle: &PartitionHandle| {
-                handle.current_write_duration() >= STALL_THRESHOLD || !handle.has_free_space()
+                handle.current_write_duration() >= STALL_THRESHOLD
+                    || handle.has_hung_read()
+                    || !handle.has_free_space()
             };
             let targets = if is_full || write_duration >= HANG_THRESHOLD {
                 TransferTargets::NotStuck
@@ -283,9 +399,9 @@ mod tests {
 
     #[test]
     fn broker_reports_slow_until_the_recovery_period_ends() {
-        let health = DiskHealth::default();
+        let health = BrokerHealth::default();
         let start = Instant::now();
-        let other = DiskHealth::default();
+        let other = BrokerHealth::default();
         let at = |seconds: u64, is_stuck: bool| {
             let now = start + Duration::from_secs(seconds);
             let changed = health.update(is_stuck, now);
@@ -302,8 +418,8 @@ mod tests {
 
     #[test]
     fn wiped_broker_is_distrusted_until_it_has_recorded_its_losses() {
-        let health = DiskHealth::default();
-        let other = DiskHealth::default();
+        let health = BrokerHealth::default();
+        let other = BrokerHealth::default();
         other.mark_wiped(7);
         other.on_keepalive(7, &health.keepalive_payload());
         assert!(other.has_unrecorded_losses(7) && !other.is_slow(7));
@@ -314,8 +430,8 @@ mod tests {
 
     #[test]
     fn leaving_broker_is_reported_as_slow() {
-        let health = DiskHealth::default();
-        let other = DiskHealth::default();
+        let health = BrokerHealth::default();
+        let other = BrokerHealth::default();
         health.mark_leaving();
         assert!(
             other.on_keepalive(7, &health.keepalive_payload()),
@@ -327,8 +443,8 @@ mod tests {
 
     #[test]
     fn each_change_in_hung_threads_is_reported_once() {
-        let health = DiskHealth::default();
-        let other = DiskHealth::default();
+        let health = BrokerHealth::default();
+        let other = BrokerHealth::default();
         health.mark_losses_recorded();
         let report = |count| {
             health.hung_threads.store(count, Ordering::Relaxed);
@@ -341,7 +457,7 @@ mod tests {
 
     #[test]
     fn health_report_is_dropped_when_the_broker_goes_down() {
-        let health = DiskHealth::default();
+        let health = BrokerHealth::default();
         let report = br#"{"is_stuck":false,"is_slow":true,"is_leaving":false,
             "may_have_losses":false,"hung_threads":0,"later":1}"#;
         health.on_keepalive(7, report);

@@ -17,7 +17,7 @@ pub use preferred_leader::PreferredElectionError;
 use crate::context::Context;
 use crate::peers::{Liveness, MetadataRoutes};
 use announcements::AnnouncementInbox;
-use health::DiskHealth;
+use health::BrokerHealth;
 use millrace_common::ports::{PeerId, RaftGroupId};
 use millrace_metadata::BrokerId;
 use parking_lot::Mutex;
@@ -41,7 +41,7 @@ pub struct Leadership {
     inbox: Mutex<AnnouncementInbox>,
     /// For each broker that has connected, the channel that wakes the task that announces to it.
     recipients: Mutex<HashMap<BrokerId, watch::Sender<()>>>,
-    pub(crate) health: DiskHealth,
+    pub(crate) health: BrokerHealth,
     trailing_followers: watch::Receiver<TrailingFollowers>,
     elections_won: AtomicU64,
     replica_change_count: AtomicU64,
@@ -63,7 +63,7 @@ impl Leadership {
             leaders: LeaderCache::default(),
             inbox: Mutex::default(),
             recipients: Mutex::default(),
-            health: DiskHealth::default(),
+            health: BrokerHealth::default(),
             trailing_followers,
             elections_won: AtomicU64::new(0),
             replica_change_count: AtomicU64::new(0),

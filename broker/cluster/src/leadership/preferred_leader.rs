@@ -31,7 +31,7 @@ const BATCH_PAUSE: Duration = Duration::from_millis(250);
 pub enum PreferredElectionError {
     /// The preferred replica is already the leader.
     NotNeeded,
-    /// The preferred replica is down, out of sync, or on an unhealthy disk.
+    /// The preferred replica is down, out of sync, demoted, or on an unhealthy disk.
     NotAvailable,
     /// The transfer was requested but has not completed.
     TimedOut,
@@ -135,7 +135,7 @@ impl Leadership {
         if leader.broker == broker {
             return Err(PreferredElectionError::NotNeeded);
         }
-        let is_eligible = self.liveness.is_up(broker) && !self.health.is_slow(broker);
+        let is_eligible = self.liveness.is_up(broker) && !self.is_avoided(broker);
         let is_caught_up =
             leader.in_sync.contains(&broker) && !self.is_trailing(partition.group, to);
         if !is_eligible || !is_caught_up {
@@ -254,12 +254,12 @@ impl Leadership {
 
     /// Returns true if the replica on `broker` is in sync, and its broker is fit to lead.
     pub(crate) fn can_take_over(&self, group: RaftGroupId, broker: BrokerId) -> bool {
-        self.is_in_sync(group, broker) && !self.health.is_slow(broker)
+        self.is_in_sync(group, broker) && !self.is_avoided(broker)
     }
 
     /// Returns true if this broker leads the group, and `follower` trails: it lacks entries that
     /// the leader had at the previous ISR check. Other brokers do not know that.
-    fn is_trailing(&self, group: RaftGroupId, follower: PeerId) -> bool {
+    pub(super) fn is_trailing(&self, group: RaftGroupId, follower: PeerId) -> bool {
         let trailing = self.trailing_followers.borrow();
         let followers = trailing.get(&group);
         followers.is_some_and(|followers| followers.contains(&follower))

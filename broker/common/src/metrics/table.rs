@@ -257,6 +257,11 @@ metrics! {
          It falls while the reserve is in use.",
     DIRECTORY_HAS_FREE_SPACE: Gauge "millrace_directory_has_free_space" ["directory"]
         "0 while new records are rejected because the disk is nearly full, and 1 otherwise.",
+    DIRECTORY_OLDEST_WRITE: Gauge "millrace_directory_oldest_write_seconds" ["directory"]
+        "How long the oldest write to the shared log has been in progress, or 0.",
+    DIRECTORY_OLDEST_READ: Gauge "millrace_directory_oldest_read_seconds" ["directory"]
+        "How long the oldest read of records has been in progress, without its wait for earlier \
+         reads, or 0.",
     DIRECTORY_PAUSED_REPLICAS: Gauge "millrace_directory_paused_replicas" ["directory"]
         "Followers that take no records until the disk has room for all that they lack.",
     SCRUB_BYTES: Counter "millrace_scrub_bytes" ["directory"]
@@ -374,9 +379,22 @@ metrics! {
         "Partitions in the whole cluster for which this broker knows no live leader. Every broker \
          counts all partitions, so aggregate with max, not sum."
         ; "kafka.controller:type=KafkaController,name=OfflinePartitionsCount",
+    BROKER_SYMPTOM: Gauge "millrace_broker_symptom" ["symptom"]
+        "1 while this broker has the symptom, or is still demoted for it: slow_syncs, starved, \
+         repeated_stalls, hung_writes, hung_reads, stale_metadata, slow_links or wrong_clock.",
+    BROKER_DEMOTED: Gauge "millrace_broker_demoted" ["by"]
+        "1 while this broker leads only where no other replica can, by who has demoted it: \
+         administrator or itself.",
+    SELF_DEMOTIONS: Counter "millrace_self_demotions" []
+        "Times that this broker has demoted itself for being much slower than the others.",
+    STALE_CONNECTIONS_CLOSED: Counter "millrace_stale_connections_closed" []
+        "Client connections that this broker has closed because its metadata was stale.",
+    CLOCK_OFFSET: Gauge "millrace_clock_offset_seconds" []
+        "How far this broker's clock is ahead of the time on which most nodes agree. Absent while \
+         that time is unknown, and on a single node.",
     IMBALANCED: Gauge "millrace_preferred_replica_imbalance_partitions" []
-        "Partitions led by this broker whose preferred leader is another broker that is up. Sum \
-         over all brokers for the cluster total."
+        "Partitions led by this broker whose preferred leader is another broker that is up and not \
+         demoted. Sum over all brokers for the cluster total."
         ; "kafka.controller:type=KafkaController,name=PreferredReplicaImbalanceCount",
     LEADER_SKEW: Gauge "millrace_leader_skew_ratio" []
         "Partitions led by this broker, divided by the number it would lead if leadership were \

@@ -230,7 +230,9 @@ impl TransactionCoordinators {
                     }
                 }),
                 _ = expiry.tick() => self.for_each(|transactions, step| {
-                    transactions.expire(step, config.transactional_id_expiration_ms.into());
+                    if millrace_process::clock::is_trusted() {
+                        transactions.expire(step, config.transactional_id_expiration_ms.into());
+                    }
                 }),
             }
         }

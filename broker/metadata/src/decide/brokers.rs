@@ -1,7 +1,8 @@
 //! Commands about a broker's registration and its replica of the metadata log.
 
-use crate::change::{ChangeKind, VotingExclusionChanged};
+use crate::change::{ChangeKind, DemotionsChanged, VotingExclusionChanged};
 use crate::{Broker, BrokerId, MetadataImage, MetadataRejection, features};
+use std::collections::BTreeSet;
 
 pub(super) fn register(
     image: &MetadataImage,
@@ -55,4 +56,23 @@ pub(super) fn exclude_from_voting(
     let is_change = image.excluded_from_voting.contains(&broker) != is_excluded;
     let change = is_change.then_some(ChangeKind::VotingExclusionChanged(record));
     Ok(change)
+}
+
+pub(super) fn set_demotions(
+    image: &MetadataImage,
+    brokers: BTreeSet<BrokerId>,
+    is_demoted: bool,
+) -> Result<Option<ChangeKind>, MetadataRejection> {
+    if let Some(unknown) = brokers.iter().find(|id| !image.brokers.contains_key(id)) {
+        return Err(MetadataRejection::UnknownBroker(*unknown));
+    }
+
+    let mut brokers = Vec::from_iter(brokers);
+    brokers.retain(|id| image.demoted_brokers.contains(id) != is_demoted);
+    let is_change = !brokers.is_empty();
+    let record = DemotionsChanged {
+        brokers,
+        is_demoted,
+    };
+    Ok(is_change.then_some(ChangeKind::DemotionsChanged(record)))
 }

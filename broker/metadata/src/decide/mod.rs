@@ -94,6 +94,10 @@ fn change_for(
             broker,
             is_cordoned,
         } => brokers::set_cordoned(image, broker, is_cordoned)?,
+        SetDemotions {
+            brokers,
+            is_demoted,
+        } => brokers::set_demotions(image, brokers, is_demoted)?,
         ExcludeFromVoting {
             broker,
             is_excluded,

@@ -52,6 +52,13 @@ impl MetadataImage {
                     self.note_replaced(&before);
                 }
             }
+            ChangeKind::DemotionsChanged(record) if record.is_demoted => {
+                self.demoted_brokers.extend(&record.brokers);
+            }
+            ChangeKind::DemotionsChanged(record) => {
+                self.demoted_brokers
+                    .retain(|id| !record.brokers.contains(id));
+            }
             ChangeKind::VotingExclusionChanged(record) => {
                 if record.is_excluded {
                     self.excluded_from_voting.insert(record.broker);
@@ -115,6 +122,7 @@ impl MetadataImage {
                 }
                 self.broker_states.remove(&record.id);
                 self.excluded_from_voting.remove(&record.id);
+                self.demoted_brokers.remove(&record.id);
             }
         }
 

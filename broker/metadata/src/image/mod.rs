@@ -85,6 +85,8 @@ pub struct MetadataImage {
     /// Brokers that an operator removed from the metadata voters. They only vote again when an
     /// operator adds them back.
     pub excluded_from_voting: BTreeSet<BrokerId>,
+    /// Brokers that an administrator has demoted. They lead only where no other replica can.
+    pub demoted_brokers: BTreeSet<BrokerId>,
     replaced_replicas: BTreeMap<BrokerId, ReplacedReplicas>,
     pub last_rewind: Rewind,
     pub remote: Arc<RemoteStorageState>,
@@ -110,6 +112,7 @@ impl Default for MetadataImage {
             owners: Owners::default(),
             fenced_replicas: BTreeSet::new(),
             excluded_from_voting: BTreeSet::new(),
+            demoted_brokers: BTreeSet::new(),
             replaced_replicas: BTreeMap::new(),
             last_rewind: Rewind::default(),
             remote: Arc::default(),

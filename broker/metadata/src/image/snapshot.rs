@@ -44,6 +44,7 @@ impl MetadataImage {
             fenced_replicas: self.fenced_replicas.iter().map(|peer| peer.0).collect(),
             excluded_from_voting: self.excluded_from_voting.iter().copied().collect(),
             replaced_replicas: self.replaced_replicas.clone(),
+            demoted_brokers: self.demoted_brokers.iter().copied().collect(),
             broker_states: self.broker_states.values().cloned().collect(),
             last_rewind: self.was_rewound().then_some(self.last_rewind.into()),
             remote: (!self.remote.directory.is_empty()).then(|| (*self.remote).clone()),
@@ -105,6 +106,7 @@ impl MetadataImage {
         image
             .excluded_from_voting
             .extend(&snapshot.excluded_from_voting);
+        image.demoted_brokers.extend(&snapshot.demoted_brokers);
         image.replaced_replicas = snapshot.replaced_replicas.clone();
         image.restore_owners(&snapshot.owners)?;
         Ok(image)

@@ -8,7 +8,7 @@ use crate::restore::diverged_logs;
 use crate::{blocking, stats};
 use futures_util::TryStreamExt as _;
 use millrace_common::ids::Offset;
-use millrace_process::clock::now_ms;
+use millrace_process::clock::{self, now_ms};
 use millrace_tiered::search::{self, ObjectRetention};
 use millrace_tiered::{Manifest, ObjectName, sweep};
 use std::time::{Duration, Instant};
@@ -30,6 +30,7 @@ impl Pass {
             || (config.retention_ms, config.retention_bytes) == (None, None)
             || !config.cleanup_policy.is_delete()
             || self.storage.started_at.elapsed() < initial_delay
+            || !clock::is_trusted()
             || checked_at.is_some_and(|at| at.elapsed() < interval)
         {
             return Ok(());

@@ -6,6 +6,7 @@ use millrace_cluster::{LeaderAndIsr, LocalQuorumStatus};
 use millrace_common::metrics::table::{self, Metric};
 use millrace_metadata::{BrokerId, Partition};
 use millrace_rpc::PeerStats;
+use millrace_wire::condition_tag::{DemotedBy, Symptom};
 use std::collections::BTreeSet;
 
 /// Counts over all partitions in the cluster. Each partition costs two map lookups.
@@ -25,6 +26,7 @@ struct PartitionCounts {
 struct LocalView<'a> {
     me: BrokerId,
     up: &'a BTreeSet<BrokerId>,
+    demoted: BTreeSet<BrokerId>,
 }
 
 impl PartitionCounts {
@@ -56,14 +58,17 @@ impl PartitionCounts {
         self.under_replicated += u64::from(in_sync < assigned);
         self.under_min_isr += u64::from(in_sync < min_in_sync.min(partition.replication_factor()));
         let preferred = partition.replicas.first();
-        let is_imbalanced = preferred.is_some_and(|id| *id != view.me && view.up.contains(id));
+        let could_lead = |id: &BrokerId| view.up.contains(id) && !view.demoted.contains(id);
+        let is_imbalanced = preferred.is_some_and(|id| *id != view.me && could_lead(id));
         self.imbalanced += u64::from(is_imbalanced);
     }
 
     fn collect(broker: &Broker, up: &BTreeSet<BrokerId>) -> PartitionCounts {
         let cluster = broker.replicas.cluster();
         let me = broker.id();
-        let view = LocalView { me, up };
+        let mut demoted = up.clone();
+        demoted.retain(|id| cluster.leadership().condition(*id).is_demoted());
+        let view = LocalView { me, up, demoted };
         let mut counts = PartitionCounts::default();
         for topic in broker.replicas.hosted().topics.values() {
             let min_in_sync = topic.config.min_insync_replicas as usize;
@@ -90,6 +95,27 @@ impl PartitionCounts {
     }
 }
 
+fn sickness(families: &mut Vec<MetricFamily>, broker: &Broker) {
+    let cluster = broker.replicas.cluster();
+    let condition = cluster.leadership().condition(broker.id());
+    let flag =
+        |label: &str, is_set: bool| (vec![label.to_owned()], MetricValue::Integer(is_set.into()));
+    let symptoms = Symptom::ALL.map(|symptom| flag(symptom.label(), condition.has(symptom)));
+    let demotions = DemotedBy::ALL.map(|party| flag(party.label(), condition.is_demoted_by(party)));
+
+    let stats = cluster.sickness().stats();
+    let clock_offset = stats
+        .clock_offset_ms
+        .map(|ms| MetricValue::Float(ms as f64 / 1000.0));
+    families.extend([
+        MetricFamily::new(&table::BROKER_SYMPTOM, symptoms),
+        MetricFamily::new(&table::BROKER_DEMOTED, demotions),
+        MetricFamily::single(&table::SELF_DEMOTIONS, stats.self_demotions),
+        MetricFamily::single(&table::STALE_CONNECTIONS_CLOSED, stats.closed_connections),
+        MetricFamily::optional(&table::CLOCK_OFFSET, clock_offset),
+    ]);
+}
+
 pub fn cluster(
     families: &mut Vec<MetricFamily>,
     broker: &Broker,
@@ -106,6 +132,9 @@ pub fn cluster(
         MetricFamily::single(&table::UNDER_REPLICATED, counts.under_replicated),
         MetricFamily::single(&table::UNDER_MIN_ISR, counts.under_min_isr),
         MetricFamily::single(&table::OFFLINE_PARTITIONS, counts.offline),
+    ]);
+    sickness(families, broker);
+    families.extend([
         MetricFamily::single(&table::IMBALANCED, counts.imbalanced),
         MetricFamily::optional(&table::LEADER_SKEW, counts.skew().map(MetricValue::Float)),
         MetricFamily::single(
@@ -244,6 +273,7 @@ mod tests {
         let view = LocalView {
             me: 1,
             up: &BTreeSet::from([1, 2]),
+            demoted: BTreeSet::new(),
         };
         let mut counts = PartitionCounts::default();
         counts.add(&view, partition, 2, lead.as_ref(), is_local_leader);
@@ -311,6 +341,7 @@ mod tests {
         let view = LocalView {
             me: 1,
             up: &BTreeSet::from([1, 2]),
+            demoted: BTreeSet::new(),
         };
         let mut counts = PartitionCounts::default();
         assert_eq!(counts.skew(), None);

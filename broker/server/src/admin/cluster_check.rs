@@ -25,7 +25,8 @@ where
     T: Serialize + Send + 'static,
     F: Future<Output = Result<T, &'static str>> + Send + 'static,
 {
-    let (Readiness::Serving, Some(broker)) = (admin.readiness(), admin.broker()) else {
+    let (Readiness::Serving | Readiness::Stale, Some(broker)) = (admin.readiness(), admin.broker())
+    else {
         return probes::readyz(State(admin)).await.into_response();
     };
     let arrived = tokio::time::Instant::now();

@@ -350,6 +350,12 @@ fn directories(families: &mut Vec<MetricFamily>, broker: &Broker) {
         each(&table::DIRECTORY_HAS_FREE_SPACE, |directory| {
             Some(MetricValue::Integer(directory.has_free_space.into()))
         }),
+        each(&table::DIRECTORY_OLDEST_WRITE, |directory| {
+            Some(MetricValue::Float(directory.write_duration.as_secs_f64()))
+        }),
+        each(&table::DIRECTORY_OLDEST_READ, |directory| {
+            Some(MetricValue::Float(directory.read_duration.as_secs_f64()))
+        }),
         each(&table::DIRECTORY_PAUSED_REPLICAS, |directory| {
             Some(MetricValue::Integer(directory.paused_replicas as u64))
         }),

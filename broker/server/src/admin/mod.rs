@@ -78,6 +78,8 @@ pub enum Readiness {
     /// Starting up, with a description of the current phase.
     Starting(String),
     Serving,
+    /// The broker's metadata is stale, and that of another broker is not.
+    Stale,
     Stopping,
 }
 
@@ -112,7 +114,15 @@ impl Admin {
     }
 
     pub fn readiness(&self) -> Readiness {
-        self.readiness.lock().clone()
+        let readiness = self.readiness.lock().clone();
+        let is_stale = |broker: Arc<Broker>| {
+            let sickness = broker.replicas.cluster().sickness();
+            sickness.better_broker().is_some()
+        };
+        if readiness == Readiness::Serving && self.broker().is_some_and(is_stale) {
+            return Readiness::Stale;
+        }
+        readiness
     }
 
     pub fn set_starting(&self, phase: &str) {

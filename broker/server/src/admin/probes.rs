@@ -46,6 +46,10 @@ pub(super) async fn readyz(State(admin): State<Arc<Admin>>) -> (StatusCode, Stri
             StatusCode::SERVICE_UNAVAILABLE,
             format!("starting: {phase}\n"),
         ),
+        Readiness::Stale => (
+            StatusCode::SERVICE_UNAVAILABLE,
+            "stale: cannot keep up with the active controller\n".to_owned(),
+        ),
         Readiness::Stopping => (StatusCode::SERVICE_UNAVAILABLE, "stopping\n".to_owned()),
     }
 }

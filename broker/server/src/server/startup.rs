@@ -147,6 +147,7 @@ impl Server {
         let has_other_brokers = metadata.image().brokers.len() > 1;
         peer_listener::check_security(&config, peer_address, has_other_brokers)?;
 
+        cluster.sickness().compare_clocks().await;
         cluster.spawn_tasks();
 
         admin_state.set_starting("starting the replicas");

@@ -12,16 +12,17 @@ use crate::cluster::{MIN_FREE_BYTES, host_of};
 use crate::os::{self, Host, LinkFault};
 use crate::plan::BrokerId;
 use crate::run::World;
+use crate::volume::Hang;
 use crate::{bucket, output};
 use rand::seq::{IndexedRandom as _, IteratorRandom as _};
 use std::time::Duration;
-use tokio::task::JoinSet;
+use tokio::task::{JoinHandle, JoinSet, spawn_local};
 use tokio::time::{sleep, timeout};
 
 /// Short faults end before the other brokers have noticed them, and long ones after.
 const MAX_DURATIONS_MS: [u64; 3] = [100, 2_000, 10_000];
 
-/// The faults that are off by default leave a broker half working, which takes longer to notice.
+/// A fault that leaves a broker half working takes longer to notice.
 const MAX_PARTIAL_FAULT_MS: u64 = 30_000;
 
 /// The most that a clock is wrong in a data center whose time service works.
@@ -66,21 +67,37 @@ pub enum FaultKind {
     FullDisk,
     /// A byte of a sealed run changes, or its file is cut or removed
     DamagedBlock,
-    /// Each sync and each read of records takes up to a second (off by default)
+    /// Each sync and each read of records takes 200 ms to a second
     SlowDisk,
+    /// No operation of a volume returns
+    HungDisk,
+    /// No read of a volume returns, but its writes work
+    HungReads,
+    /// The broker's process is stopped for 90% of each second
+    Starved,
+    /// The broker's process is stopped for 3 s of every 15
+    RepeatedPauses,
     /// A bit of the shared log flips, on at most one broker in a run (off by default)
     DamagedLog,
-    /// Packets pass between the broker and the others in only one direction (off by default)
+    /// Packets pass between the broker and the others in only one direction
     OneWayLinks,
-    /// The broker's wall clock is wrong by a year (off by default)
+    /// The broker's wall clock is wrong by a year; only one broker in a run has this
     WrongClock,
 }
 
 impl FaultKind {
     /// Returns false for the faults that the brokers are known to handle badly.
     pub fn is_on_by_default(self) -> bool {
+        self != FaultKind::DamagedLog
+    }
+
+    /// Returns true for the faults that leave a broker half working.
+    pub fn is_partial(self) -> bool {
         use FaultKind::*;
-        !matches!(self, SlowDisk | DamagedLog | OneWayLinks | WrongClock)
+        matches!(
+            self,
+            SlowDisk | HungDisk | HungReads | Starved | RepeatedPauses | OneWayLinks | WrongClock
+        )
     }
 
     /// Returns true for the faults that destroy a broker's copy of records.
@@ -99,6 +116,8 @@ pub struct Fault {
     volume: usize,
     /// The links that the fault has changed, each from one host to another.
     links: Vec<(Host, Host)>,
+    /// The task that stops and continues the broker's process in turn.
+    pauses: Option<JoinHandle<()>>,
 }
 
 impl Fault {
@@ -109,13 +128,32 @@ impl Fault {
             broker,
             volume: rand::random_range(..world.plan.log_dir_count),
             links: Vec::new(),
+            pauses: None,
         };
 
         tracing::info!(?kind, broker, volume = fault.volume, "fault begins");
         warnings::expect_for(kind, broker);
         fault.break_machine().await;
         fault.break_network();
+        fault.pauses = match kind {
+            FaultKind::Starved => Some(fault.pause_repeatedly(900, 100)),
+            FaultKind::RepeatedPauses => Some(fault.pause_repeatedly(3_000, 12_000)),
+            _ => None,
+        };
         fault
+    }
+
+    fn pause_repeatedly(&self, paused_ms: u64, running_ms: u64) -> JoinHandle<()> {
+        let cluster = &self.world.cluster;
+        let broker = self.broker;
+        spawn_local(async move {
+            loop {
+                cluster.set_paused(broker, true);
+                sleep(Duration::from_millis(paused_ms)).await;
+                cluster.set_paused(broker, false);
+                sleep(Duration::from_millis(running_ms)).await;
+            }
+        })
     }
 
     async fn break_machine(&self) {
@@ -145,7 +183,11 @@ impl Fault {
                 };
                 volume.fill(Some(free_bytes));
             }
-            FaultKind::SlowDisk => volume.set_extra_delay(random_duration(1_000)),
+            FaultKind::SlowDisk => {
+                volume.set_extra_delay(Duration::from_millis(rand::random_range(200..1_000)));
+            }
+            FaultKind::HungDisk => volume.set_hang(Some(Hang::Everything)),
+            FaultKind::HungReads => volume.set_hang(Some(Hang::Reads)),
             FaultKind::DamagedBlock => {
                 let mut runs = cluster.stored_runs(broker);
                 runs.retain(|run| !run.is_damaged());
@@ -237,7 +279,13 @@ impl Fault {
                 cluster.start(broker);
             }
             FaultKind::Blackout => self.world.plan.brokers().for_each(|id| cluster.start(id)),
-            FaultKind::Pause => cluster.set_paused(broker, false),
+            FaultKind::Pause | FaultKind::Starved | FaultKind::RepeatedPauses => {
+                self.pauses.iter().for_each(JoinHandle::abort);
+                cluster.set_paused(broker, false);
+            }
+            FaultKind::HungDisk | FaultKind::HungReads => {
+                cluster.volume(broker, self.volume).set_hang(None);
+            }
             FaultKind::FailingDisk => {
                 cluster.cut_power(broker);
                 cluster.start(broker);
@@ -286,12 +334,16 @@ pub async fn inject_for(
             broker = world.choose_broker_to_lose_data(broker);
         }
 
-        let max_ms = if kind.is_on_by_default() {
+        if kind == FaultKind::WrongClock {
+            broker = plan.broker_with_wrong_clock();
+        }
+
+        let max_ms = if kind.is_partial() && rand::random_bool(0.3) {
+            &MAX_PARTIAL_FAULT_MS
+        } else {
             MAX_DURATIONS_MS
                 .choose(&mut rand::rng())
                 .expect("durations")
-        } else {
-            &MAX_PARTIAL_FAULT_MS
         };
         active.spawn_local(async move {
             let fault = Fault::inject(world, kind, broker).await;

@@ -50,6 +50,8 @@ pub struct Plan {
     pub max_fault_interval: Duration,
     /// Set if the run has a phase in which volumes stay full until the brokers free their space.
     pub space_remedy: Option<SpaceRemedy>,
+    /// Set if the run has a phase in which one broker keeps this fault, and no other is active.
+    pub sickness: Option<FaultKind>,
 }
 
 /// The administrator's way to free the space of full volumes.
@@ -138,11 +140,16 @@ impl Plan {
             fault_period: Duration::from_secs(rng.random_range(8..=24)),
             max_fault_interval: Duration::from_secs(pick(rng, &[1, 2, 5])),
             space_remedy: None,
+            sickness: None,
         };
 
         if plan.faults.contains(&FaultKind::FullDisk) && rng.random_bool(0.4) {
             use SpaceRemedy::*;
             plan.add_full_disk_phase(pick(rng, &[ShorterRetention, DeleteRecords, DeleteTopic]));
+        } else if rng.random_bool(0.25) {
+            let mut kinds = plan.faults.clone();
+            kinds.retain(|kind| kind.is_partial());
+            plan.sickness = kinds.choose(rng).copied();
         }
         plan
     }
@@ -165,6 +172,11 @@ impl Plan {
 
     pub fn brokers(&self) -> RangeInclusive<BrokerId> {
         1..=self.broker_count
+    }
+
+    /// Returns the only broker whose clock may be far off, so that a majority is always right.
+    pub fn broker_with_wrong_clock(&self) -> BrokerId {
+        1 + (self.seed % u64::from(self.broker_count.unsigned_abs())) as BrokerId
     }
 
     pub fn topic(&self, name: &str) -> Option<&TopicPlan> {

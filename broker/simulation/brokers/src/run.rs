@@ -5,13 +5,16 @@
 //! 3. Before the cluster has recovered, one broker breaks for good. The others must carry on.
 //! 4. That broker is healed too. The cluster must repair its damaged runs, and settle.
 //! 5. A broker is restarted and the leaders are moved, as planned maintenance.
-//! 6. In some runs, volumes fill up, and the brokers must free their space.
+//! 6. In some runs, volumes fill up, and the brokers must free their space. In some, one broker
+//!    gets sick, and its clients must get away from it.
 //! 7. The clients stop, and in some runs several replicas of a partition are damaged. The records
 //!    of every replica are compared with the ledger.
 //!
 //! The checks of safety run all the time.
 
-use crate::checks::{full_disks, leaders, maintenance, outage, records, repair, settled};
+use crate::checks::{
+    full_disks, leaders, maintenance, outage, records, repair, settled, sick_broker,
+};
 use crate::clients::{CLIENT_HOST, new_client};
 use crate::cluster::Cluster;
 use crate::faults::{self, FaultKind};
@@ -19,7 +22,10 @@ use crate::ledger::Ledger;
 use crate::plan::{BrokerId, Plan, TIERED_TOPIC};
 use crate::{bucket, os, output, workload};
 use millrace_client::Client;
+use millrace_process::clock::{self, ClusterTime};
+use parking_lot::Mutex;
 use std::cell::{Cell, RefCell, RefMut};
+use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::task::{LocalSet, spawn_local};
 use tokio_util::sync::CancellationToken;
@@ -67,6 +73,7 @@ pub fn run(plan: Plan) -> ! {
     output::install();
 
     os::run(plan.seed, plan.timing, CLIENT_HOST, move || {
+        clock::select_cluster_time_with(cluster_time_of_process);
         let world = Box::leak(Box::new(World {
             plan,
             cluster: Cluster::new(plan),
@@ -84,6 +91,16 @@ pub fn run(plan: Plan) -> ! {
             output::finish(Ok(()))
         })
     })
+}
+
+/// Gives each simulated process its own cluster time, as a real one has.
+fn cluster_time_of_process() -> &'static ClusterTime {
+    static TIMES: Mutex<BTreeMap<os::ProcessId, &ClusterTime>> = Mutex::new(BTreeMap::new());
+    let process = os::current_process();
+    let mut times = TIMES.lock();
+    times
+        .entry(process)
+        .or_insert_with(|| Box::leak(Box::default()))
 }
 
 async fn run_phases(world: &'static World) {
@@ -107,6 +124,7 @@ async fn run_phases(world: &'static World) {
     tracing::info!("phase: recovery");
     repair::wait_until_repaired(world).await;
     settled::wait_until_settled(world).await;
+    sick_broker::wait_until_healthy(&world.new_client()).await;
 
     tracing::info!("phase: planned maintenance");
     maintenance::check_restart_and_elections(world).await;
@@ -114,6 +132,11 @@ async fn run_phases(world: &'static World) {
     if let Some(remedy) = plan.space_remedy {
         tracing::info!("phase: full disks");
         full_disks::check_space_returns(world, remedy).await;
+    }
+
+    if let Some(kind) = plan.sickness {
+        tracing::info!("phase: a sick broker");
+        sick_broker::check_clients_get_away(world, kind).await;
     }
 
     tracing::info!("phase: final checks");

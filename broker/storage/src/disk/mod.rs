@@ -50,6 +50,8 @@ pub trait DiskFile: Send + Sync {
     fn read_cached_at(&self, _buffer: &mut [u8], _offset: u64) -> bool {
         false
     }
+    /// Asks the page cache to drop the file's synced pages, so that the next read needs the disk.
+    fn evict_from_cache(&self) {}
     /// Makes earlier writes durable (fdatasync).
     fn sync(&self) -> io::Result<()>;
     /// Truncates the file or extends it with zeros. Durable on return.

@@ -136,6 +136,11 @@ impl DiskFile for OsFile {
         rustix::io::preadv2(&self.0, &mut [io::IoSliceMut::new(buffer)], offset, flags) == Ok(len)
     }
 
+    #[cfg(target_os = "linux")]
+    fn evict_from_cache(&self) {
+        let _ = rustix::fs::fadvise(&self.0, 0, None, rustix::fs::Advice::DontNeed);
+    }
+
     fn sync(&self) -> io::Result<()> {
         self.0.sync_data()
     }

@@ -28,6 +28,7 @@ mod free_space;
 mod group;
 mod group_table;
 mod labels;
+mod latency;
 mod lifecycle;
 mod opening;
 mod positions;
@@ -42,6 +43,7 @@ pub use free_space::{DiskSpace, FollowerRoom};
 pub use group::{GroupStartState, GroupStorage};
 pub use group_table::GroupTable;
 pub use labels::{GroupRange, ReplicaLabel, ReplicaOrigin};
+pub use latency::DiskLatency;
 pub use positions::SyncedPosition;
 pub use release::NeededSegments;
 pub use relocate::RelocationReport;
@@ -128,6 +130,7 @@ pub struct LogDir {
     pub(crate) salvage: SalvageFiles,
     pub erasure: Arc<ErasureSignals>,
     pub scrub: ScrubProgress,
+    pub latency: DiskLatency,
     openings: Openings,
     cache: TailCache,
     pub(crate) counters: Arc<Counters>,
@@ -255,6 +258,7 @@ impl LogDir {
         let mut log_dir = LogDir {
             openings: Openings::load(&*column_families, salt_seed, log.recovered_end())?,
             groups: GroupTable::new(groups, corrupt_groups, labels),
+            latency: DiskLatency::new(disk.clone()),
             salvage: SalvageFiles::new(disk, log.reader()),
             log: DirectoryLog::new(
                 log,

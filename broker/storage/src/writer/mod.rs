@@ -350,7 +350,9 @@ fn sync(log_dir: &LogDir) -> Result<(), Error> {
     }
     let started = Instant::now();
     log_dir.log.sync()?;
-    log_dir.counters.record_sync_time(started.elapsed());
+    let duration = started.elapsed();
+    log_dir.counters.record_sync_time(duration);
+    log_dir.latency.record_sync(duration);
     Ok(())
 }
 

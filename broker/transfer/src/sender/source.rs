@@ -174,6 +174,10 @@ impl<'a> SourceReplica<'a> {
     /// Pauses the partition's producers if sealing has overtaken several short rounds.
     pub fn pause_producers(&self) -> Result<(), TransferError> {
         let handle = self.handle()?;
+        if self.is_follower_sick(&handle) {
+            return Ok(());
+        }
+
         let now = Instant::now().into_std();
         let pause = self
             .inner
@@ -190,6 +194,11 @@ impl<'a> SourceReplica<'a> {
     /// Updates the producers' rate limit after the follower accepted a batch.
     pub fn limit_producers(&self, batch: AcceptedBatch) -> Result<(), TransferError> {
         let handle = self.handle()?;
+        if self.is_follower_sick(&handle) {
+            handle.backpressure().lift(self.to);
+            return Ok(());
+        }
+
         let now = Instant::now().into_std();
         let limit = self.inner.pacing.lock().on_batch(self.target(), batch, now);
         match limit {
@@ -200,6 +209,13 @@ impl<'a> SourceReplica<'a> {
             None => handle.backpressure().lift(self.to),
         }
         Ok(())
+    }
+
+    /// Returns whether the follower's broker is sick. Producers would then be as slow as that broker
+    /// for as long as its fault lasts.
+    fn is_follower_sick(&self, handle: &PartitionHandle) -> bool {
+        let broker = handle.broker_of(self.to);
+        broker.is_some_and(|broker| self.inner.sick_brokers.lock().contains(&broker))
     }
 
     fn count_backpressure(&self) {

@@ -11,6 +11,7 @@ use millrace_admin::settings::broker_resource;
 use millrace_client::admin::BrokerState;
 use millrace_client::health::{BrokerStatus, Health, QuorumState};
 use millrace_client::wire::ErrorCode;
+use millrace_client::wire::condition_tag::DemotedBy;
 use millrace_client::{Broker, Client};
 use std::collections::BTreeMap;
 use std::io::{self, IsTerminal as _};
@@ -42,6 +43,10 @@ pub enum Command {
         #[command(flatten)]
         changes: configs::Changes,
     },
+    /// Move the leaderships of brokers away, and keep their replicas (Millrace only).
+    Demote(Brokers),
+    /// Let demoted brokers lead again (Millrace only).
+    Promote(Brokers),
     /// Assign no new replicas to brokers (Millrace only).
     Cordon(Brokers),
     /// Make brokers active again, which also cancels a drain (Millrace only).
@@ -87,6 +92,21 @@ pub async fn run(command: Command, session: &Session) -> Result<()> {
         Command::Alter { id, changes } => {
             find_reachable(health, id)?;
             configs::alter_brokers(kafka, Some(id), changes, session).await?;
+        }
+        Command::Demote(Brokers { ids }) => {
+            kafka.alter_broker_demotions(&ids, true).await?;
+            report(&ids, "demoted")?;
+        }
+        Command::Promote(Brokers { ids }) => {
+            kafka.alter_broker_demotions(&ids, false).await?;
+            for id in &ids {
+                if health.condition(*id).is_demoted_by(DemotedBy::Itself) {
+                    output::note(format!(
+                        "Broker {id} has also demoted itself, until it is healthy or restarts."
+                    ));
+                }
+            }
+            report(&ids, "promoted")?;
         }
         Command::Cordon(Brokers { ids }) => {
             for node in kafka.describe_balancer(false).await?.nodes {
@@ -205,6 +225,7 @@ pub(super) async fn list(kafka: &Client, health: &Health, gaps: &mut Gaps) -> Re
             rack: broker.rack,
             status: status,
             state: state,
+            demoted: node.map(|_| health.condition(*id).is_demoted()),
             replicas: node.map(|node| node.replicas as usize).or(stored.map(Vec::len)),
             size_bytes: stored.map(|all| all.iter().map(|replica| replica.size_bytes).sum::<i64>()),
         }

@@ -8,7 +8,8 @@ use crate::Error;
 use crate::client::Client;
 use crate::wire::messages::traits::Request;
 use crate::wire::messages::{
-    AlterBrokerStatesRequest, AlterTopicPinRequest, DescribeBalancerRequest, StrBytes,
+    AlterBrokerDemotionsRequest, AlterBrokerStatesRequest, AlterTopicPinRequest,
+    DescribeBalancerRequest, StrBytes,
 };
 use millrace_wire::ErrorCode;
 
@@ -146,6 +147,22 @@ impl Client {
             .with_state(state as i8)
             .with_validate_only(validate_only);
         self.send_extension("alterBrokerStates", &request, |response| {
+            Error::check(response.error_code, response.error_message.as_deref())
+        })
+        .await
+        .map(drop)
+    }
+
+    /// Sets whether `brokers` lead only where no other replica can.
+    pub async fn alter_broker_demotions(
+        &self,
+        brokers: &[i32],
+        is_demoted: bool,
+    ) -> Result<(), Error> {
+        let request = AlterBrokerDemotionsRequest::default()
+            .with_broker_ids(brokers.to_vec())
+            .with_is_demoted(is_demoted);
+        self.send_extension("alterBrokerDemotions", &request, |response| {
             Error::check(response.error_code, response.error_message.as_deref())
         })
         .await

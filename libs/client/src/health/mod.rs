@@ -11,6 +11,7 @@ mod tests;
 pub use probe::{HealthProbe, PROBE_TIMEOUT};
 
 use crate::Broker;
+use crate::wire::condition_tag::{Condition, DemotedBy, Symptom};
 use std::collections::{BTreeMap, BTreeSet};
 use tokio::time::Instant;
 
@@ -64,6 +65,7 @@ struct ClusterView {
     registered: Vec<Broker>,
     fenced: Vec<i32>,
     disconnected_voters: Vec<i32>,
+    conditions: BTreeMap<i32, Condition>,
 }
 
 /// Whether most of the other brokers list `broker` as fenced. If only the link between two brokers
@@ -84,6 +86,9 @@ pub struct Health {
     pub brokers: BTreeMap<i32, (Broker, BrokerStatus)>,
     /// The voters that are not brokers, and that the active controller is not connected to.
     pub disconnected_controllers: BTreeSet<i32>,
+    /// The nodes that any broker describes as sick or demoted. Only Millrace does that, and only for
+    /// a principal that may describe the cluster.
+    pub conditions: BTreeMap<i32, Condition>,
 }
 
 impl Health {
@@ -125,6 +130,11 @@ impl Health {
             (broker.id, (broker, status))
         }));
 
+        let mut conditions = BTreeMap::<i32, Condition>::new();
+        for (id, condition) in views.iter().flat_map(|view| &view.conditions) {
+            conditions.entry(*id).or_default().add(*condition);
+        }
+
         // A voter that has never registered has the ID -1.
         disconnected.retain(|id| *id >= 0 && !brokers.contains_key(id));
         Health {
@@ -133,6 +143,7 @@ impl Health {
             quorum,
             brokers,
             disconnected_controllers: disconnected,
+            conditions,
         }
     }
 
@@ -143,9 +154,33 @@ impl Health {
 
     /// Returns the broker that is best asked about the cluster, or `None` if no broker is up.
     pub fn source(&self) -> Option<&Broker> {
-        self.brokers
-            .values()
-            .find_map(|(broker, status)| (*status == BrokerStatus::Up).then_some(broker))
+        let brokers = self.brokers.values();
+        brokers
+            .filter(|(_, status)| *status == BrokerStatus::Up)
+            .map(|(broker, _)| broker)
+            .min_by_key(|broker| self.condition(broker.id).is_sick())
+    }
+
+    pub fn condition(&self, node: i32) -> Condition {
+        self.conditions.get(&node).copied().unwrap_or_default()
+    }
+
+    /// Returns each symptom of a sick broker, with a sentence that describes it.
+    pub fn symptoms(&self) -> Vec<(Symptom, String)> {
+        let mut symptoms = Vec::new();
+        for (id, condition) in &self.conditions {
+            let demotion = if condition.is_demoted_by(DemotedBy::Itself) {
+                ", and has demoted itself until it has been healthy for a while"
+            } else {
+                ""
+            };
+            let describe = |symptom: Symptom| {
+                let sentence = format!("Broker {id} {}{demotion}.", symptom.description());
+                (symptom, sentence)
+            };
+            symptoms.extend(condition.symptoms().map(describe));
+        }
+        symptoms
     }
 
     pub fn is_unreachable(&self, broker: i32) -> bool {

@@ -11,6 +11,7 @@ use crate::admin::quorum::describe_quorum_request;
 use crate::admin::{AclOperation, AuthorizedOperations};
 use crate::connection::{Connection, ConnectionSlot, HANDSHAKE_INTERRUPTED};
 use crate::wire::ErrorCode;
+use crate::wire::condition_tag::{self, CONDITION_TAG};
 use crate::wire::messages::{DescribeClusterRequest, DescribeClusterResponse};
 use crate::{Broker, Client, ClientConfig, Error};
 use std::collections::BTreeMap;
@@ -195,6 +196,7 @@ fn cluster_view(source: Option<i32>, cluster: &DescribeClusterResponse) -> Clust
         registered: registered.collect(),
         fenced: fenced.map(|listed| listed.broker_id.0).collect(),
         disconnected_voters: Vec::new(),
+        conditions: condition_tag::read(&cluster.unknown_tagged_fields),
     }
 }
 
@@ -215,6 +217,9 @@ async fn describe_cluster(connection: &Connection) -> Result<DescribeClusterResp
     let mut request = DescribeClusterRequest::default();
     request.include_cluster_authorized_operations = true;
     request.include_fenced_brokers = version >= FIRST_VERSION_WITH_FENCED_BROKERS;
+    request
+        .unknown_tagged_fields
+        .insert(CONDITION_TAG, bytes::Bytes::new());
     let response = connection.send_version(version, &request).await?;
     Error::check(response.error_code, response.error_message.as_deref())?;
     Ok(response)

@@ -25,6 +25,8 @@ pub fn add_routes(routes: &mut Routes) {
 pub struct ClusterHealth {
     /// One sentence for each part of an outage. It is empty if there is no outage.
     problems: Vec<String>,
+    /// One sentence for each symptom of a broker that is up but sick, such as a slow disk.
+    symptoms: Vec<String>,
     /// The state is unknown if no broker responds, or if the caller may not describe the cluster.
     #[schemars(extend("enum" = ["available", "lost", "unknown"]))]
     quorum: &'static str,
@@ -40,6 +42,11 @@ impl From<&Health> for ClusterHealth {
         let brokers = health.brokers.keys().copied();
         ClusterHealth {
             problems: health.problems(),
+            symptoms: health
+                .symptoms()
+                .into_iter()
+                .map(|(_, sentence)| sentence)
+                .collect(),
             quorum: match health.quorum {
                 QuorumState::Led(_) => "available",
                 QuorumState::Lost => "lost",

@@ -7,6 +7,7 @@ use bytes::Bytes;
 use millrace_metadata::acls::Operation;
 use millrace_serving::ApiError;
 use millrace_wire::ErrorCode;
+use millrace_wire::condition_tag::{self, CONDITION_TAG};
 use millrace_wire::messages::describe_cluster_response::DescribeClusterBroker;
 use millrace_wire::messages::metadata_response::MetadataResponseBroker;
 use millrace_wire::messages::{BrokerId, DescribeClusterRequest, DescribeClusterResponse};
@@ -63,6 +64,14 @@ pub async fn handle(
             Ok(steps) => _ = response.unknown_tagged_fields.insert(NEXT_STEPS_TAG, steps),
             Err(error) => response.error_code = code(error),
         }
+    }
+
+    // Every health check asks for the conditions, so a denial is not worth a line in the audit log.
+    if request.unknown_tagged_fields.contains_key(&CONDITION_TAG)
+        && ctx.may_on_cluster(Operation::Describe)
+    {
+        let conditions = ctx.broker.replicas.cluster().leadership().conditions();
+        condition_tag::write(&mut response.unknown_tagged_fields, &conditions);
     }
 
     if request.include_cluster_authorized_operations {

@@ -3,6 +3,7 @@
 //! `voters` has the steps that the three APIs for voters share.
 
 pub(crate) mod add_raft_voter;
+pub(crate) mod alter_broker_demotions;
 pub(crate) mod alter_broker_states;
 pub(crate) mod describe_cluster;
 pub(crate) mod describe_quorum;

@@ -137,7 +137,7 @@ pub async fn remove_expired_tokens(broker: Arc<Broker>) {
         loop {
             tokio::time::sleep(interval).await;
             let status = broker.metadata.status().await;
-            if status.is_some_and(|status| status.role == RaftRole::Leader) {
+            if status.is_some_and(|status| status.role == RaftRole::Leader) && clock::is_trusted() {
                 remove_expired(&broker.metadata, clock::now_ms()).await;
             }
         }

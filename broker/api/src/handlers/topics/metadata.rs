@@ -5,8 +5,8 @@ use super::creation::MAX_PARTITIONS_PER_REQUEST;
 use crate::handlers::groups::find_coordinator::coordinator_topic;
 use crate::{Reply, RequestContext, code, text};
 use futures_util::future::join_all;
-use millrace_cluster::Cluster;
 use millrace_cluster::reconcile::HostedTopics;
+use millrace_cluster::{Cluster, ViewUse};
 use millrace_common::injected::{self, InjectedBug};
 use millrace_common::ports::RaftGroupId;
 use millrace_config::topic_name;
@@ -62,6 +62,13 @@ pub async fn handle(ctx: &RequestContext, request: MetadataRequest) -> Reply<Met
         topics => topics.as_deref().map(deduplicate),
     };
 
+    // A client that asks only for the brokers needs them in order to go elsewhere.
+    if topics.as_ref().is_none_or(|topics| !topics.is_empty())
+        && let Err(reason) = ctx.check_view_for(ViewUse::Discovery)
+    {
+        return Reply::Close(reason);
+    }
+
     let mut denied = Vec::new();
     if let Some(topics) = &mut topics {
         let creates =
@@ -101,7 +108,7 @@ pub async fn handle(ctx: &RequestContext, request: MetadataRequest) -> Reply<Met
     let mut response = MetadataResponse::default();
     response.brokers = brokers(ctx);
     response.cluster_id = Some(text(&*broker.cluster_id));
-    response.controller_id = BrokerId(broker.id());
+    response.controller_id = controller_for_clients(ctx, &response.brokers);
     if request.include_cluster_authorized_operations {
         response.cluster_authorized_operations = ctx.cluster_operations();
     }
@@ -115,6 +122,14 @@ pub async fn handle(ctx: &RequestContext, request: MetadataRequest) -> Reply<Met
     ctx.record_wait(started.elapsed());
     response.topics.extend(denied);
     Reply::Response(response)
+}
+
+/// Returns the broker to which clients should send their admin requests. Any broker forwards them
+/// to the active controller, so that is this one unless its view is stale.
+fn controller_for_clients(ctx: &RequestContext, listed: &[MetadataResponseBroker]) -> BrokerId {
+    let better = ctx.broker.replicas.cluster().sickness().better_broker();
+    let is_listed = |id: &i32| listed.iter().any(|broker| broker.node_id.0 == *id);
+    BrokerId(better.filter(is_listed).unwrap_or(ctx.broker.id()))
 }
 
 /// Removes the topics that the caller may not see or not create. Returns their response entries,

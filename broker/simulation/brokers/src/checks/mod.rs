@@ -1,7 +1,8 @@
 //! The properties that every run must have, besides those that the ledger and the clients check.
 //!
 //! - Safety: [`leaders`], [`records`] and [`warnings`].
-//! - Liveness: [`outage`], [`settled`], [`maintenance`], [`full_disks`] and [`repair`].
+//! - Liveness: [`outage`], [`settled`], [`maintenance`], [`full_disks`], [`repair`] and
+//!   [`sick_broker`].
 
 mod fetch;
 pub mod full_disks;
@@ -12,6 +13,7 @@ mod probe;
 pub mod records;
 pub mod repair;
 pub mod settled;
+pub mod sick_broker;
 pub mod warnings;
 
 use crate::clients::{connect, metadata};

@@ -30,6 +30,7 @@ const BROKER_DOWN: &[&str] = &[
     // A replica has moved away and back without its broker noticing.
     "deleted the data of a replica that was replaced",
     "slow request",
+    "broker is sick symptom=\"stale_metadata\"",
     "failed to create __",
     "failed to load a coordinator: the high watermark did not reach the log end",
     "failed to append coordinator records",
@@ -71,7 +72,14 @@ const DISK_FULL: &[&str] = &[
 ];
 
 /// A paused broker also finds that its last write has taken long.
-const DISK_SLOW: &[&str] = &["log directory stalled or full"];
+const BROKER_SLOW: &[&str] = &[
+    "log directory stalled or full",
+    "broker is sick",
+    "broker has demoted itself",
+];
+
+/// Two nodes that disagree cannot tell whose clock is wrong, and links have two ends.
+const OTHERS_AFFECTED: &[&str] = &["wrong_clock", "slow_links"];
 
 const DATA_DAMAGED: &[&str] = &[
     "corrupt",
@@ -91,7 +99,12 @@ pub fn expect_for(fault: FaultKind, broker: BrokerId) {
         FaultKind::LostDisk => DISK_LOST,
         FaultKind::FailingDisk => DISK_FAILED,
         FaultKind::FullDisk => DISK_FULL,
-        FaultKind::SlowDisk | FaultKind::Pause => DISK_SLOW,
+        FaultKind::SlowDisk
+        | FaultKind::HungDisk
+        | FaultKind::HungReads
+        | FaultKind::Pause
+        | FaultKind::Starved
+        | FaultKind::RepeatedPauses => BROKER_SLOW,
         FaultKind::DamagedBlock | FaultKind::DamagedLog => DATA_DAMAGED,
         FaultKind::BucketOutage => BUCKET_UNREACHABLE,
         _ => return,
@@ -105,5 +118,6 @@ pub fn is_expected(broker: BrokerId, warning: &str) -> bool {
     let explains =
         |(struck, fragments): &(BrokerId, &[&str])| *struck == broker && matches(fragments);
 
-    !warning.contains("invariant") && (matches(BROKER_DOWN) || EXPECTED.lock().iter().any(explains))
+    let is_common = matches(BROKER_DOWN) || matches(OTHERS_AFFECTED);
+    !warning.contains("invariant") && (is_common || EXPECTED.lock().iter().any(explains))
 }

@@ -177,6 +177,11 @@ pub fn current_host() -> Host {
     scheduler.host_of(scheduler.process_of(current_thread()))
 }
 
+/// Returns the process of the calling thread.
+pub fn current_process() -> ProcessId {
+    kernel().scheduler.process_of(current_thread())
+}
+
 pub fn fingerprint() -> Fingerprint {
     kernel().scheduler.fingerprint()
 }

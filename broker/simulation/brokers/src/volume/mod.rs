@@ -29,12 +29,22 @@ const DEFAULT_CAPACITY_BYTES: u64 = 4 << 30;
 /// The share of reads that miss the page cache, and so take time.
 const CACHE_MISS_RATE: f64 = 0.05;
 
+const HANG_POLL_INTERVAL: Duration = Duration::from_millis(100);
+
+/// The operations that do not return while a device hangs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Hang {
+    Everything,
+    Reads,
+}
+
 /// The state of the device, which outlives the broker's processes.
 struct Device {
     capacity_bytes: u64,
     max_sync_time: Duration,
     /// The time that a slow disk adds to every operation that reaches it.
     extra_delay: Duration,
+    hang: Option<Hang>,
     /// The space that the files of runs take in addition to their contents.
     ballast: BTreeMap<RunId, u64>,
     /// Every run that a fault has damaged, including those that were replaced since.
@@ -55,6 +65,7 @@ impl Volume {
             capacity_bytes: DEFAULT_CAPACITY_BYTES,
             max_sync_time,
             extra_delay: Duration::ZERO,
+            hang: None,
             ballast: BTreeMap::new(),
             damaged_runs: BTreeSet::new(),
         };
@@ -88,6 +99,11 @@ impl Volume {
         self.device.lock().extra_delay = delay;
     }
 
+    pub fn set_hang(&self, hang: Option<Hang>) {
+        tracing::info!(?hang, "volume hangs or continues");
+        self.device.lock().hang = hang;
+    }
+
     /// Lets other files take all but `free_bytes`. `None` removes those files.
     pub fn fill(&self, free_bytes: Option<u64>) {
         tracing::info!(free_bytes, "volume changes its free space");
@@ -98,7 +114,7 @@ impl Volume {
     /// Flips one bit of the shared log.
     pub fn damage_log(&self) {
         let mut names = self.disk.list().unwrap_or_default();
-        names.retain(|name| name != "reserve");
+        names.retain(|name| name != "reserve" && name != "probe");
         if let Some(name) = names.choose(&mut rand::rng())
             && let Some(contents) = self.disk.contents(name)
             && let Some(end) = contents.iter().rposition(|byte| *byte != 0)
@@ -144,6 +160,9 @@ impl Volume {
 
     /// Blocks the thread for the time of one operation. A crash meanwhile loses the operation.
     fn wait_for_device(&self) {
+        while self.device.lock().hang == Some(Hang::Everything) {
+            std::thread::sleep(HANG_POLL_INTERVAL);
+        }
         let device = self.device.lock();
         let delay = device.extra_delay + device.max_sync_time.mul_f64(rand::random());
         drop(device);
@@ -151,6 +170,9 @@ impl Volume {
     }
 
     fn wait_for_read(&self) {
+        while self.device.lock().hang.is_some() {
+            std::thread::sleep(HANG_POLL_INTERVAL);
+        }
         if !self.is_cached() {
             self.wait_for_device();
         }
@@ -158,7 +180,10 @@ impl Volume {
 
     /// Decides whether a read finds its bytes in the page cache. On a slow disk none does.
     fn is_cached(&self) -> bool {
-        self.device.lock().extra_delay.is_zero() && !rand::random_bool(CACHE_MISS_RATE)
+        let device = self.device.lock();
+        let is_healthy = device.extra_delay.is_zero() && device.hang.is_none();
+        drop(device);
+        is_healthy && !rand::random_bool(CACHE_MISS_RATE)
     }
 
     fn wrap<T>(&self, file: T) -> VolumeFile<T> {

@@ -8,7 +8,7 @@ import { OutageBanner } from "./OutageBanner";
 
 afterEach(cleanup);
 
-async function bannerText(health: Partial<ClusterHealth> | Error) {
+async function bannerText(health: Partial<ClusterHealth> | Error, name = "Outage") {
   vi.spyOn(globalThis, "fetch").mockImplementation(() =>
     health instanceof Error ? Promise.reject(health) : Promise.resolve(Response.json(health)),
   );
@@ -19,7 +19,7 @@ async function bannerText(health: Partial<ClusterHealth> | Error) {
       <OutageBanner />
     </QueryClientProvider>,
   );
-  return (await screen.findByRole("region", { name: "Outage" })).textContent;
+  return (await screen.findByRole("region", { name })).textContent;
 }
 
 test("a partial outage names its source and the state of the quorum", async () => {
@@ -32,6 +32,12 @@ test("a gateway that is cut off reports the age of its knowledge", async () => {
   const problems = ["No broker responds."];
   const text = await bannerText({ problems, source_broker: null, age_ms: 120_000 });
   expect(text).toMatch(/quorum is unknown. A broker last responded 2(\.\d+)? min ago/);
+});
+
+test("a sick broker is named without an outage", async () => {
+  const symptoms = ["Broker 2 has slow disk syncs."];
+  const health = { problems: [], symptoms, source_broker: 1, age_ms: 0 };
+  expect(await bannerText(health, "Sick brokers")).toContain("Broker 2 has slow disk syncs.");
 });
 
 test("an unreachable gateway is an outage", async () => {

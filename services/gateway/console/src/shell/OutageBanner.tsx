@@ -1,5 +1,6 @@
 // The notice above every page during an outage: what is unreachable, whether the metadata quorum
-// is lost, and how old that knowledge is. `Loaded` adds the age of a page's own data.
+// is lost, and how old that knowledge is. `Loaded` adds the age of a page's own data. Brokers that
+// are up but sick are listed there too.
 
 import { type QueryFilters, useQuery, useQueryClient } from "@tanstack/react-query";
 import { type ReactNode, useEffect, useRef } from "react";
@@ -37,9 +38,16 @@ export function OutageBanner() {
       </Banner>
     );
   }
-  if (!data?.problems.length) return null;
+  const symptoms = data?.symptoms ?? [];
+  if (!data?.problems.length) {
+    return symptoms.length === 0 ? null : (
+      <Banner title="Sick brokers" tone="warn" problems={symptoms}>
+        Learned {age}. For the next steps, run <code>millracectl cluster health</code>.
+      </Banner>
+    );
+  }
   return (
-    <Banner problems={data.problems}>
+    <Banner problems={[...data.problems, ...symptoms]}>
       {data.quorum !== "lost" && `The metadata quorum is ${data.quorum}. `}
       Learned from broker {data.source_broker}, {age}. Sizes, lags, and the lists of groups and
       transactions cover only the brokers that are up.
@@ -47,10 +55,17 @@ export function OutageBanner() {
   );
 }
 
-function Banner({ problems, children }: { problems: string[]; children: ReactNode }) {
+interface BannerProps {
+  title?: string;
+  tone?: "bad" | "warn";
+  problems: string[];
+  children: ReactNode;
+}
+
+function Banner({ title = "Outage", tone = "bad", problems, children }: BannerProps) {
   return (
-    <section className="notice bad outage" aria-label="Outage" aria-live="polite">
-      <strong>Outage</strong>
+    <section className={`notice ${tone} outage`} aria-label={title} aria-live="polite">
+      <strong>{title}</strong>
       <ul>
         {problems.map((problem) => (
           <li key={problem}>{problem}</li>

@@ -11,8 +11,8 @@ use millrace_limits::MEDIUM_CLASS_BYTES;
 use millrace_partition::{FetchIsolation, Positions, aborted};
 use millrace_remote::{CachedBlock, RemoteRead};
 use millrace_replica::next_offset;
-use millrace_serving::ApiError;
 use millrace_serving::topics::{LocalReplica, batch_bytes_at};
+use millrace_serving::{ApiError, unless_disk_hangs};
 use millrace_wire::ErrorCode;
 use millrace_wire::messages::fetch_response::{
     AbortedTransaction, EpochEndOffset, LeaderIdAndEpoch, PartitionData,
@@ -270,7 +270,8 @@ async fn read_partition(
                 max_bytes,
                 may_defer: progress.is_oversubscribed,
             };
-            match read_records(ctx, &replica, range, progress, &mut data).await {
+            let read = read_records(ctx, &replica, range, progress, &mut data);
+            match unless_disk_hangs(&replica.handle, read).await.flatten() {
                 Ok((read, is_truncated)) => {
                     fetched = read;
                     fills_response =

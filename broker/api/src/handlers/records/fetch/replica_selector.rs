@@ -45,7 +45,9 @@ impl RackSelector {
         let rack_of = |id: BrokerId| self.image.brokers.get(&id)?.rack.as_deref();
         let is_reachable = |id: BrokerId| {
             let known = self.image.brokers.get(&id);
-            cluster.is_up(id) && known.is_some_and(|known| known.endpoint(listener).is_some())
+            cluster.is_up(id)
+                && !cluster.leadership().is_avoided(id)
+                && known.is_some_and(|known| known.endpoint(listener).is_some())
         };
         choose(
             &self.rack,

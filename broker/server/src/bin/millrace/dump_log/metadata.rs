@@ -110,6 +110,10 @@ pub fn to_json(change: &MetadataChange) -> Value {
                 json!({ "brokers": Vec::from_iter(brokers) }),
             )
         }
+        ChangeKind::DemotionsChanged(record) => (
+            "DemotionsChanged",
+            json!({ "brokerIds": record.brokers, "isDemoted": record.is_demoted }),
+        ),
         ChangeKind::TopicPinChanged(record) => (
             "TopicPinChanged",
             json!({ "topicId": id(&record.id), "isPinned": record.is_pinned }),

@@ -1,0 +1,182 @@
+//! Measures this broker's speed, and compares it with that of the other brokers once a second.
+
+use super::SicknessMonitor;
+use super::diagnosis::{Diagnosis, PeerVitals, Vitals};
+use crate::leadership::health::{HANG_THRESHOLD, STALL_THRESHOLD};
+use futures_util::future::join_all;
+use millrace_common::recent_duration::RecentDuration;
+use millrace_metadata::BrokerId;
+use millrace_rpc::{Request, kinds};
+use millrace_wire::condition_tag::{DemotedBy, Symptom};
+use serde::{Deserialize, Serialize};
+use std::sync::atomic::Ordering;
+use std::time::{Duration, Instant};
+use tokio::time::MissedTickBehavior;
+
+const MEASUREMENT_INTERVAL: Duration = Duration::from_millis(100);
+const DIAGNOSIS_INTERVAL: Duration = Duration::from_secs(1);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// A pause of the process counts as a stall from this length on. Active partitions have elected
+/// other leaders by then.
+const PAUSE_THRESHOLD: Duration = Duration::from_millis(1_500);
+
+/// In a large cluster, a broker compares itself with only this many others.
+const MAX_COMPARED_BROKERS: usize = 14;
+
+#[derive(Serialize, Deserialize)]
+pub(crate) struct VitalsRequest;
+
+impl Request for VitalsRequest {
+    const KIND: u16 = kinds::VITALS;
+    type Response = Vitals;
+}
+
+#[derive(Default)]
+pub(super) struct Measurements {
+    scheduling_delay: RecentDuration,
+    /// When the latest stall and the one before it ended.
+    stalls: [Option<Instant>; 2],
+    is_stalled: bool,
+}
+
+impl Measurements {
+    fn record(&mut self, scheduling_delay: Duration, is_disk_stalled: bool, now: Instant) {
+        self.scheduling_delay.record(scheduling_delay, now);
+
+        // A pause also makes a write in progress look stalled, and counts only once.
+        let is_stalled = is_disk_stalled || scheduling_delay >= PAUSE_THRESHOLD;
+        if is_stalled {
+            let [latest, earlier] = self.stalls;
+            self.stalls = [Some(now), if self.is_stalled { earlier } else { latest }];
+        }
+        self.is_stalled = is_stalled;
+    }
+}
+
+impl SicknessMonitor {
+    pub(super) async fn measure_forever(&self) {
+        loop {
+            let due = Instant::now() + MEASUREMENT_INTERVAL;
+            tokio::time::sleep_until(due.into()).await;
+            let now = Instant::now();
+            let Some(engine) = self.context.engine() else {
+                return;
+            };
+
+            let delay = now - due;
+            let write_duration = engine.current_write_duration();
+            let has_hung_read = engine.has_hung_read();
+            let is_disk_stalled = write_duration >= STALL_THRESHOLD || has_hung_read;
+            self.measurements.lock().record(delay, is_disk_stalled, now);
+
+            // After a pause, the disk's threads need a moment to see that their calls have ended.
+            if delay < PAUSE_THRESHOLD {
+                self.set_symptom(Symptom::HungWrites, write_duration >= HANG_THRESHOLD);
+                self.set_symptom(Symptom::HungReads, has_hung_read);
+            }
+        }
+    }
+
+    /// Returns this broker's current measurements.
+    pub(crate) fn vitals(&self) -> Vitals {
+        let peers = self.context.peers.stats();
+        let connected = peers.iter().filter(|peer| peer.is_up);
+        let mut round_trips = Vec::from_iter(connected.filter_map(|peer| peer.round_trip));
+        round_trips.sort_unstable();
+        // With the lower median, the link to one slow broker does not count against this one.
+        let median = round_trips.get(round_trips.len().saturating_sub(1) / 2);
+
+        let engine = self.context.engine();
+        let sync_time = engine.map_or_default(|engine| engine.sync_time());
+        let measurements = self.measurements.lock();
+        Vitals {
+            sync_time,
+            scheduling_delay: measurements.scheduling_delay.average(),
+            round_trip: median.copied().unwrap_or_default(),
+            stall_ages: measurements.stalls.map(|at| at.map(|at| at.elapsed())),
+        }
+    }
+
+    pub(super) async fn diagnose_forever(&self) {
+        let mut diagnosis = Diagnosis::default();
+        let mut checks = tokio::time::interval(DIAGNOSIS_INTERVAL);
+        checks.set_missed_tick_behavior(MissedTickBehavior::Skip);
+
+        loop {
+            checks.tick().await;
+            let own = self.vitals();
+            if own.has_disk_to_probe() || diagnosis.is_demoted() {
+                self.probe_disks();
+            }
+
+            // A broker that has just started is busy catching up, and has no clients to harm.
+            let has_led = self.leadership.elections_won() > 0;
+            let mut peers = PeerVitals::default();
+            if has_led && own.is_suspicious() {
+                peers = self.ask_peers().await;
+            }
+            diagnosis.update(&own, &peers, self.self_demoted_peer(), Instant::now());
+            self.publish(&diagnosis);
+        }
+    }
+
+    fn probe_disks(&self) {
+        let engine = self.context.engine();
+        for probe in engine.iter().flat_map(|engine| engine.disk_probes()) {
+            self.context.tasks.spawn_blocking(probe);
+        }
+    }
+
+    /// Asks the brokers with replicas that follow this one in the order of their IDs.
+    async fn ask_peers(&self) -> PeerVitals {
+        let me = self.context.me;
+        let image = self.context.metadata.image();
+        let mut others = Vec::from_iter(image.brokers.keys().copied());
+        others.retain(|id| *id != me && image.usage.replicas(*id) > 0);
+        others.sort_by_key(|id| *id < me);
+        others.truncate(MAX_COMPARED_BROKERS);
+
+        let peers = &self.context.peers;
+        let requests = others
+            .iter()
+            .map(|id| peers.call(*id, &VitalsRequest, REQUEST_TIMEOUT));
+        PeerVitals {
+            responses: join_all(requests).await.into_iter().flatten().collect(),
+            asked: others.len(),
+        }
+    }
+
+    /// Returns how the ID of the first other broker that has demoted itself compares to this one's.
+    fn self_demoted_peer(&self) -> Option<std::cmp::Ordering> {
+        let is_self_demoted = |id: &BrokerId| {
+            let condition = self.leadership.condition(*id);
+            condition.is_demoted_by(DemotedBy::Itself)
+        };
+        let first = self
+            .liveness
+            .connected_ids()
+            .into_iter()
+            .find(is_self_demoted);
+        first.map(|id| id.cmp(&self.context.me))
+    }
+
+    fn publish(&self, diagnosis: &Diagnosis) {
+        for symptom in Diagnosis::SYMPTOMS {
+            self.set_symptom(symptom, diagnosis.condition().has(symptom));
+        }
+
+        let is_demoted = diagnosis.is_demoted();
+        let before = self
+            .change_condition(|condition| condition.set_demoted_by(DemotedBy::Itself, is_demoted));
+        match (before.is_demoted_by(DemotedBy::Itself), is_demoted) {
+            (false, true) => {
+                self.self_demotions.fetch_add(1, Ordering::Relaxed);
+                let probation = diagnosis.probation();
+                tracing::warn!(?probation, "broker has demoted itself");
+            }
+            (true, false) => tracing::info!("broker has promoted itself"),
+            _ => {}
+        }
+    }
+}
