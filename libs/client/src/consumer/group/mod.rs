@@ -43,6 +43,9 @@ use tracing::{debug, warn};
 /// The longest that a poll blocks without checking the heartbeat state.
 const HEARTBEAT_CHECK_INTERVAL: Duration = Duration::from_millis(500);
 
+/// How long a commit looks for the group's new coordinator. It allows for an election.
+const COORDINATOR_MOVE_TIMEOUT: Duration = Duration::from_secs(10);
+
 /// Identifies this member in one generation of its group.
 #[derive(Clone, Debug)]
 pub(super) struct Membership {
@@ -290,12 +293,32 @@ impl GroupConsumer {
     /// Commits the given offsets as a member of the current generation. Without offsets, does
     /// nothing.
     ///
-    /// A failed connection is retried once, within the same request timeout: a heartbeat may have
-    /// just opened it with a token that has since been replaced. Other errors are returned at once,
-    /// so that an auto-commit does not stall `poll` while the coordinator is down.
+    /// If the coordinator has moved or is unreachable, the commit is retried for ten seconds. The
+    /// membership survives a move, so the caller need not notice it.
     pub async fn commit_offsets(
         &mut self,
         offsets: &BTreeMap<TopicPartition, CommittedOffset>,
+    ) -> Result<(), Error> {
+        self.send_commit(offsets, COORDINATOR_MOVE_TIMEOUT).await
+    }
+
+    /// Like [`GroupConsumer::commit_offsets`], but does not wait for a new coordinator. It suits a
+    /// periodic commit, which must not stall the polls while the coordinator is down.
+    pub async fn try_commit_offsets(
+        &mut self,
+        offsets: &BTreeMap<TopicPartition, CommittedOffset>,
+    ) -> Result<(), Error> {
+        self.send_commit(offsets, Duration::ZERO).await
+    }
+
+    /// Sends OffsetCommit, and repeats it during `retry_time` while the coordinator is unavailable.
+    ///
+    /// A failed connection is always retried once, within the same request timeout: a heartbeat may
+    /// have just opened it with a token that has since been replaced.
+    async fn send_commit(
+        &mut self,
+        offsets: &BTreeMap<TopicPartition, CommittedOffset>,
+        retry_time: Duration,
     ) -> Result<(), Error> {
         if offsets.is_empty() {
             return Ok(());
@@ -314,6 +337,7 @@ impl GroupConsumer {
             let connection = coordinator.connection().await?;
             commit_offsets(&connection, coordinator.key(), &committer, offsets).await
         };
+        let retry_until = Instant::now() + retry_time;
         let mut is_first = true;
         let attempt = || {
             let may_retry = std::mem::take(&mut is_first);
@@ -322,6 +346,9 @@ impl GroupConsumer {
                     Err(error @ (Error::Connect { .. } | Error::Disconnected { .. }))
                         if may_retry =>
                     {
+                        Err(error)
+                    }
+                    Err(error) if error.is_retriable() && Instant::now() < retry_until => {
                         Err(error)
                     }
                     result => Ok(result),
@@ -434,7 +461,8 @@ impl GroupConsumer {
     /// Commits and only logs a failure. The offsets are then committed later or the records are
     /// consumed again, which preserves at-least-once delivery.
     async fn auto_commit(&mut self) {
-        if let Err(error) = self.commit().await {
+        let offsets = self.uncommitted_offsets();
+        if let Err(error) = self.try_commit_offsets(&offsets).await {
             warn!(
                 group = self.coordinator.key(),
                 "cannot commit offsets: {error}"

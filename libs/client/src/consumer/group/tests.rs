@@ -59,8 +59,10 @@ async fn member_with(faults: &[CommitFault]) -> GroupConsumer {
     consumer
 }
 
-async fn commit_with(faults: &[CommitFault]) -> Result<(), Error> {
-    member_with(faults).await.commit().await
+async fn try_commit_with(faults: &[CommitFault]) -> Result<(), Error> {
+    let mut member = member_with(faults).await;
+    let offsets = member.uncommitted_offsets();
+    member.try_commit_offsets(&offsets).await
 }
 
 #[tokio::test]
@@ -93,20 +95,39 @@ async fn close_of_a_lost_member_fails_only_if_offsets_are_uncommitted() {
 }
 
 #[tokio::test]
-async fn commit_retries_a_failed_connection_once() {
-    commit_with(&[CommitFault::Disconnect])
+async fn periodic_commit_retries_a_failed_connection_once() {
+    try_commit_with(&[CommitFault::Disconnect])
         .await
         .expect("committed");
-    let result = commit_with(&[CommitFault::Disconnect; 2]).await;
+    let result = try_commit_with(&[CommitFault::Disconnect; 2]).await;
     assert_matches!(result, Err(Error::Disconnected { .. }));
 }
 
 #[tokio::test]
-async fn commit_returns_coordinator_errors_without_a_retry() {
+async fn periodic_commit_returns_coordinator_errors_without_a_retry() {
     for code in [ErrorCode::NotCoordinator, ErrorCode::RebalanceInProgress] {
-        let result = commit_with(&[CommitFault::Reject(code)]).await;
+        let result = try_commit_with(&[CommitFault::Reject(code)]).await;
         assert_eq!(result.expect_err("rejected").code(), Some(code));
     }
+}
+
+#[tokio::test]
+async fn commit_follows_a_coordinator_that_moves() {
+    let mut member = member_with(&[
+        CommitFault::Reject(ErrorCode::NotCoordinator),
+        CommitFault::Disconnect,
+        CommitFault::Reject(ErrorCode::CoordinatorLoadInProgress),
+    ])
+    .await;
+    member.commit().await.expect("committed");
+}
+
+#[tokio::test]
+async fn commit_is_not_retried_during_a_rebalance() {
+    let code = ErrorCode::RebalanceInProgress;
+    let mut member = member_with(&[CommitFault::Reject(code)]).await;
+    let result = member.commit().await;
+    assert_eq!(result.expect_err("rejected").code(), Some(code));
 }
 
 /// A member that subscribes to all topics of a coordinator, which assigns it no partitions.

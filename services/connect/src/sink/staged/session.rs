@@ -249,7 +249,7 @@ impl Session<'_> {
             }
         }
 
-        let commit = self.consumer.commit_offsets(&offsets);
+        let commit = self.consumer.try_commit_offsets(&offsets);
         if let Err(error) = self.scheduler.run_during(commit).await {
             tracing::debug!(%error, "cannot commit offsets");
         }
