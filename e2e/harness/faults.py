@@ -36,6 +36,9 @@ BROKER_DOWN = (
     r"cannot campaign at term \d+ since there are still \d+ pending configuration changes",
 )
 
+# A broker cannot reach its peers, while clients still reach it.
+BROKER_CUT_OFF = (*BROKER_DOWN, "broker is sick")
+
 # A broker returns with an empty log directory.
 DISK_REPLACED = (
     *BROKER_DOWN,

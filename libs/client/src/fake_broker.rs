@@ -58,6 +58,13 @@ impl ReceivedRequest {
         let encoded = encode_response(self.api, self.version, self.correlation_id, &response);
         Some(encoded.expect("a response"))
     }
+
+    /// Returns whether this Metadata request asks for more than the brokers.
+    fn asks_for_topics(&self) -> bool {
+        let mut body = self.body.clone();
+        let request: MetadataRequest = decode_request(&mut body, self.version).expect("a request");
+        request.topics.is_none_or(|topics| !topics.is_empty())
+    }
 }
 
 /// Returns a response's frame, or `None` to close the connection.
@@ -70,6 +77,8 @@ pub struct FakeBroker {
     pub latency: Mutex<Duration>,
     /// An API whose requests get no response.
     pub ignored_api: Mutex<Option<ApiKey>>,
+    /// Whether a Metadata request for topics closes the connection, as on a stale Millrace broker.
+    pub refuses_lookups: Mutex<bool>,
     /// Another broker, which the metadata lists with the ID 1.
     pub second_broker: Mutex<Option<Arc<FakeBroker>>>,
     port: u16,
@@ -85,6 +94,7 @@ impl FakeBroker {
             topics: Mutex::new(vec!["orders"]),
             latency: Mutex::default(),
             ignored_api: Mutex::default(),
+            refuses_lookups: Mutex::default(),
             second_broker: Mutex::default(),
             port: listener.local_addr().expect("an address").port(),
             handler: Box::new(handler),
@@ -145,6 +155,7 @@ impl FakeBroker {
                 response.port = self.port.into();
                 response
             }),
+            ApiKey::Metadata if *self.refuses_lookups.lock() && request.asks_for_topics() => None,
             ApiKey::Metadata => request.respond(|request: MetadataRequest| self.metadata(request)),
             _ => (self.handler)(request),
         }

@@ -130,7 +130,13 @@ async fn observe(
 
     let partitions = within(REQUEST_TIMEOUT, "Kafka", async {
         if is_sink {
-            return subscribed_partitions(client, definition).await;
+            // The broker that the monitor asks may be the only one that lacks a topic or a leader.
+            let found = subscribed_partitions(client, definition).await;
+            if found.is_err() {
+                let error = millrace_client::Error::from_code(ErrorCode::LeaderNotAvailable, None);
+                client.prepare_retry(&error);
+            }
+            return found;
         }
         client.refresh(TopicSelection::None, false).await?;
         Ok(Vec::new())

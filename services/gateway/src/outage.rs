@@ -89,7 +89,14 @@ impl HealthMonitor {
             })
             && let Some(source) = health.source()
         {
-            client.prefer(source.address.clone());
+            // A client stays on any broker that is up. It may have left the source because that
+            // broker's metadata is stale.
+            let healthy_address = client.any_broker_address().filter(|address| {
+                health.brokers.values().any(|(broker, status)| {
+                    broker.address == *address && *status == BrokerStatus::Up
+                })
+            });
+            client.prefer(healthy_address.unwrap_or_else(|| source.address.clone()));
         }
     }
 }

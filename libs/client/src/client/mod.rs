@@ -4,8 +4,15 @@
 //! requests that any broker can serve. Connections are opened on first use, and again after they
 //! close. No background task updates the metadata: callers use [`Client::refresh`] when it is too
 //! old, or when an error suggests that it is stale.
+//!
+//! - `any_broker`: the connection for requests that any broker can serve.
+//! - `selector`: decides when that connection moves to another broker, without I/O.
 
-use crate::address::Address;
+mod any_broker;
+mod selector;
+#[cfg(test)]
+mod sick_broker_tests;
+
 use crate::connection::{Connection, ConnectionSlot};
 use crate::controllers::request_controllers;
 use crate::metadata::{Metadata, Topic};
@@ -15,11 +22,12 @@ use crate::wire::messages::{
     MetadataRequest, MetadataResponse, StrBytes, TopicName, TransactionalId,
 };
 use crate::{ClientConfig, Error, TopicPartition};
+use futures_util::future::BoxFuture;
 use millrace_wire::ErrorCode;
 use parking_lot::Mutex;
+use selector::BrokerSelector;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use tokio::time::{Instant, sleep, timeout_at};
 use tracing::warn;
@@ -43,12 +51,10 @@ struct Shared {
     /// Connections by broker ID. A slot is locked while connecting, so that each broker gets only
     /// one connection. No lock is held while a request is in flight.
     brokers: tokio::sync::Mutex<BTreeMap<i32, Arc<tokio::sync::Mutex<ConnectionSlot>>>>,
-    /// The connection to the first reachable bootstrap server.
+    /// The connection of [`Client::any_broker`].
     bootstrap: tokio::sync::Mutex<ConnectionSlot>,
-    /// The broker to which `bootstrap` moves at its next use.
-    preferred: Mutex<Option<Address>>,
-    /// Whether `bootstrap` is checked at its next use, because a broker has timed out.
-    may_be_silent: AtomicBool,
+    /// Chooses the broker for `bootstrap`.
+    selector: Mutex<BrokerSelector>,
 }
 
 /// Selects the topics to include in a Metadata request.
@@ -69,8 +75,7 @@ impl Client {
                 topic_errors: Mutex::default(),
                 brokers: tokio::sync::Mutex::default(),
                 bootstrap: tokio::sync::Mutex::default(),
-                preferred: Mutex::default(),
-                may_be_silent: AtomicBool::new(false),
+                selector: Mutex::default(),
             }),
         }
     }
@@ -84,16 +89,36 @@ impl Client {
         Arc::clone(&self.shared.metadata.lock())
     }
 
-    /// Fetches metadata for the brokers and the given topics and updates the cache. Does not retry.
+    /// Fetches metadata for the brokers and the given topics and updates the cache. Asks another
+    /// broker if the first one hangs or closes the connection, but does not retry otherwise.
     pub async fn refresh(
         &self,
         topics: TopicSelection<'_>,
         allow_auto_create: bool,
     ) -> Result<Arc<Metadata>, Error> {
-        let connection = self.any_broker().await?;
-        let response = request_metadata(&connection, topics, allow_auto_create).await?;
+        let response = self.look_up_metadata(topics, allow_auto_create).await?;
+        self.update_cache(topics, &response)
+    }
+
+    /// The future is boxed, so that it does not enlarge the futures of its many callers.
+    fn look_up_metadata<'a>(
+        &'a self,
+        topics: TopicSelection<'a>,
+        allow_auto_create: bool,
+    ) -> BoxFuture<'a, Result<MetadataResponse, Error>> {
+        Box::pin(self.look_up(move |connection: Connection| async move {
+            request_metadata(&connection, topics, allow_auto_create).await
+        }))
+    }
+
+    /// Adds the response to a Metadata request for `topics` to the cache.
+    fn update_cache(
+        &self,
+        topics: TopicSelection<'_>,
+        response: &MetadataResponse,
+    ) -> Result<Arc<Metadata>, Error> {
         Error::check(response.error_code, None)?;
-        let newer = Metadata::from_response(&response)?;
+        let newer = Metadata::from_response(response)?;
         let mut cached = self.shared.metadata.lock();
         let mut merged = match topics {
             TopicSelection::All => newer,
@@ -126,62 +151,11 @@ impl Client {
     /// Fetches current topic metadata, bypassing the cache. Each topic has its own error code.
     pub async fn topics(&self, topics: TopicSelection<'_>) -> Result<Vec<Topic>, Error> {
         self.retry("listing topics", || async {
-            let connection = self.any_broker().await?;
-            let response = request_metadata(&connection, topics, false).await?;
+            let response = self.look_up_metadata(topics, false).await?;
             Error::check(response.error_code, None)?;
             Ok(response.topics.iter().map(Topic::from_response).collect())
         })
         .await
-    }
-
-    /// Returns a connection to any broker. Reuses the open one if possible, and otherwise connects
-    /// to the first reachable bootstrap server or known broker.
-    pub async fn any_broker(&self) -> Result<Connection, Error> {
-        let mut slot = self.shared.bootstrap.lock().await;
-        let preferred = self.shared.preferred.lock().take();
-        let current = slot.connection().cloned().filter(|connection| {
-            preferred
-                .iter()
-                .all(|address| address == connection.address())
-        });
-        if let Some(connection) = &current
-            && !self.shared.may_be_silent.load(Ordering::Relaxed)
-        {
-            return Ok(connection.clone());
-        }
-        let config = &self.shared.config;
-        let metadata = self.metadata();
-        let known = metadata.brokers.values().map(|broker| &broker.address);
-        let addresses = preferred
-            .iter()
-            .chain(&config.bootstrap)
-            .chain(known)
-            .cloned()
-            .collect();
-        let result = match current {
-            Some(old) => Ok(slot.replace_if_silent(old, addresses, config).await),
-            None => slot.open(addresses, config).await,
-        };
-        self.shared.may_be_silent.store(false, Ordering::Relaxed);
-        result
-    }
-
-    /// Makes the next [`Client::any_broker`] connect to `address`. A connection to a broker that
-    /// hangs would otherwise stay in use until a request times out.
-    pub fn prefer(&self, address: Address) {
-        *self.shared.preferred.lock() = Some(address);
-    }
-
-    /// Prepares for the retry of a request that failed with `error`.
-    ///
-    /// After a timeout, the connection of [`Client::any_broker`] may lead to the same silent
-    /// broker, and the lookup of its successor would time out too. The address does not tell,
-    /// because a bootstrap server may be a load balancer. The connection is therefore checked, and
-    /// replaced unless it responds.
-    pub(crate) fn prepare_retry(&self, error: &Error) {
-        if error.is_timeout() {
-            self.shared.may_be_silent.store(true, Ordering::Relaxed);
-        }
     }
 
     /// Returns the connections that are open, without waiting for those that are being opened.
@@ -329,10 +303,13 @@ impl Client {
             last_error = Some(error);
         }
 
-        Err(last_error.unwrap_or_else(|| Error::TimedOut {
+        // The cancelled attempt may have waited for a silent broker, which the next call avoids.
+        let timed_out = Error::TimedOut {
             operation: operation_name.to_owned(),
             after: config.api_timeout,
-        }))
+        };
+        self.prepare_retry(&timed_out);
+        Err(last_error.unwrap_or(timed_out))
     }
 }
 
@@ -437,7 +414,8 @@ mod tests {
         let _ = client
             .list_offsets_once(&queries, Isolation::ReadUncommitted)
             .await;
-        assert!(client.shared.may_be_silent.load(Ordering::Relaxed));
+        let action = client.shared.selector.lock().action(Instant::now());
+        assert_ne!(action, selector::ConnectionAction::Keep);
     }
 
     #[tokio::test]

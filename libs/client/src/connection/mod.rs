@@ -140,6 +140,11 @@ impl Connection {
         &self.versions
     }
 
+    /// Returns whether both handles share one socket.
+    pub(crate) fn is_same(&self, other: &Connection) -> bool {
+        Arc::ptr_eq(&self.shared, &other.shared)
+    }
+
     pub fn is_closed(&self) -> bool {
         self.shared.requests.is_closed()
             || self.session.as_deref().is_some_and(SaslSession::has_failed)

@@ -72,7 +72,7 @@ impl ConnectionSlot {
     }
 
     /// Like [`ConnectionSlot::open`], but keeps the current connection unless a new one opens.
-    async fn replace(
+    pub async fn replace(
         &mut self,
         addresses: Vec<Address>,
         config: &ClientConfig,

@@ -85,6 +85,7 @@ impl TopicLookup {
                 if !error.is_retriable() {
                     return Err(error);
                 }
+                self.client.prepare_retry(&error);
                 missing.insert(name.to_owned(), error);
             }
         }

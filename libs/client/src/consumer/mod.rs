@@ -323,6 +323,7 @@ impl Consumer {
         match self.resolve_start_offsets(deadline).await {
             Err(error) if error.is_retriable() => {
                 debug!(%error, "cannot look up offsets");
+                self.client.prepare_retry(&error);
                 self.must_refresh = true;
                 sleep(self.client.config().retry_backoff).await;
                 Ok(())
@@ -425,6 +426,7 @@ impl Consumer {
         let metadata = self.client.metadata();
         let now = Instant::now();
         let mut targets: BTreeMap<i32, Vec<FetchTarget>> = BTreeMap::new();
+        let mut is_leader_missing = false;
         for (partition, position) in &self.positions {
             let Some(offset) = position.next_offset else {
                 continue;
@@ -438,7 +440,7 @@ impl Consumer {
                 ..
             }) = metadata.partition(&partition.topic, partition.partition)
             else {
-                self.must_refresh = true;
+                is_leader_missing = true;
                 continue;
             };
             let broker = position.replica.follower().unwrap_or(leader);
@@ -448,6 +450,12 @@ impl Consumer {
                 leader_epoch,
                 replica: position.replica,
             });
+        }
+
+        if is_leader_missing {
+            let error = Error::from_code(ErrorCode::LeaderNotAvailable, None);
+            self.client.prepare_retry(&error);
+            self.must_refresh = true;
         }
 
         for (broker, mut targets) in targets {
@@ -558,6 +566,7 @@ impl Consumer {
                     position.next_offset = None;
                 }
                 Err(error) if error.is_retriable() => {
+                    self.client.prepare_retry(&error);
                     self.must_refresh |= error.needs_metadata_refresh();
                     position.pause_until = Some(pause_until);
                 }

@@ -476,6 +476,7 @@ impl Producer {
                 if !error.is_retriable() {
                     return Err(error);
                 }
+                client.prepare_retry(&error);
                 if attempt == 0 {
                     let code = error
                         .code()

@@ -309,6 +309,7 @@ impl Sender {
                     Some(_) => debug!(%error, "producer ID is not available yet"),
                     None => warn!("cannot get a producer ID: {error}; retrying"),
                 }
+                self.shared.client.prepare_retry(&error);
                 tokio::time::sleep(self.shared.client.config().backoff(0)).await;
             }
             Err(error) => {
@@ -348,6 +349,10 @@ impl Sender {
             .lock()
             .stale_topics
             .retain(|topic| !topics.contains(topic));
+
+        // The broker that supplies the metadata may be the only one that knows no leader.
+        let error = Error::from_code(ErrorCode::LeaderNotAvailable, None);
+        self.shared.client.prepare_retry(&error);
         spawn_refresh(&self.shared, topics);
         self.refresh_at
     }

@@ -8,6 +8,7 @@ use crate::error::{ApiError, Result};
 use futures_util::future::join_all;
 use millrace_client::admin::OffsetSpec;
 use millrace_client::consumer::Isolation;
+use millrace_client::wire::ErrorCode;
 use millrace_client::{Client, Error, TopicPartition, TopicSelection};
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -103,6 +104,8 @@ pub async fn look_up(
         if requests.is_empty() || started_at.elapsed() >= RETRY_TIME {
             return Ok(found);
         }
+
+        kafka.prepare_retry(&Error::from_code(ErrorCode::LeaderNotAvailable, None));
         sleep(RETRY_BACKOFF).await;
     }
 }

@@ -122,6 +122,10 @@ impl Member {
             if !routes.is_complete {
                 interval = interval.min(RETRY_INTERVAL);
             }
+            if !routes.is_complete && !assignment.topic_partitions.is_empty() {
+                let error = Error::from_code(ErrorCode::LeaderNotAvailable, None);
+                self.client.prepare_retry(&error);
+            }
             let _ = sender.send(Ok(routes));
 
             // The backoff limits the rate of requests while fetches keep failing.
