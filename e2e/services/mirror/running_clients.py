@@ -15,23 +15,18 @@ from pathlib import Path
 from confluent_kafka import Consumer, KafkaException, Producer, TopicPartition
 from harness.clients import TIMEOUT_S
 from harness.installed import java_classes
+from harness.link_proxy import Link, LinkProxy
 from harness.systems import java
-
-from .link import DelayedConnection, Proxy
 
 GROUP_PROTOCOLS = ("classic", "consumer")
 
 
-class MovableAddress(Proxy):
+class MovableAddress(LinkProxy):
     """The address that the only broker of each cluster advertises, like a name in the DNS."""
 
-    delay_s = 0
-
     def __init__(self):
-        super().__init__(("127.0.0.1", 0), DelayedConnection)
-        self.bootstrap = "%s:%d" % self.server_address
-        self.link_is_up = threading.Event()
-        self.link_is_up.set()
+        super().__init__("127.0.0.1", port=None, find_links=lambda _client: (Link(), Link()))
+        self.bootstrap = self.address
         self._ports, self._connections = {}, []
         threading.Thread(target=self.serve_forever, args=[0.05]).start()
 
