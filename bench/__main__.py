@@ -13,7 +13,7 @@ from .common.options import WORK
 from .common.run import Run, log
 
 COMMANDS = (
-    "standard compare groups failover scale many_brokers move tiered write_once "
+    "standard compare groups failover sick_broker scale many_brokers move tiered write_once "
     "volume catch_up aged_store fleet transactions queues security sql connect mirror gateway "
     "report"
 ).split()
