@@ -262,6 +262,10 @@ fn import_unlocked(host: &LogDirHost, imports: Vec<QueuedImport>) -> Vec<QueuedI
         }
     }
 
+    for group in &groups {
+        host.space_work.note_import(group.id());
+    }
+
     let mut queue = LockQueue::new(
         groups
             .iter()

@@ -43,11 +43,21 @@ pub(super) struct SpaceWork {
     early_drops: Mutex<BTreeMap<RaftGroupId, EarlyDrop>>,
     /// The partitions that are led here, and have a follower that lacks space.
     due_retention: Mutex<BTreeSet<RaftGroupId>>,
+    /// The followers that receive a snapshot transfer, which may be larger than the free space.
+    importing: Mutex<BTreeSet<RaftGroupId>>,
 }
 
 impl SpaceWork {
     pub fn watch(&self, group: RaftGroupId) {
         self.watched.lock().insert(group);
+    }
+
+    pub fn note_import(&self, group: RaftGroupId) {
+        self.importing.lock().insert(group);
+    }
+
+    pub fn take_importing(&self) -> BTreeSet<RaftGroupId> {
+        std::mem::take(&mut *self.importing.lock())
     }
 
     pub fn request_drop(&self, drop: EarlyDrop) {

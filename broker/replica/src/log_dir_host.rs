@@ -21,7 +21,7 @@ use millrace_raft::{GroupConfig, RaftRole, RaftStatus, Worker};
 use millrace_storage as storage;
 use millrace_storage::column_families::ColumnFamilies;
 use millrace_storage::log_dir::LogDir;
-use millrace_storage::reserve::SpaceReserve;
+use millrace_storage::reserve::{ReserveUse, SpaceReserve};
 use millrace_storage::writer::{LogThread, Submitter};
 use millrace_storage::{damage, scrub};
 use parking_lot::{Mutex, RwLock};
@@ -178,7 +178,7 @@ impl LogDirHost {
         let disk = options.backend.open_disk(path).map_err(io)?;
         let reserve_bytes = full_disk::reserve_bytes(&options.log_dir);
         let reserve = SpaceReserve::open(disk.clone(), reserve_bytes).map_err(io)?;
-        reserve.ensure_free(full_disk::OPEN_BYTES);
+        reserve.ensure_free(full_disk::OPEN_BYTES, ReserveUse::LastResort);
 
         let column_families = options
             .backend

@@ -278,6 +278,17 @@ impl PartitionHandle {
         self.shared.dropped_to()
     }
 
+    /// Returns the end of the committed records that this replica has, including imported ones.
+    pub fn stored_to(&self) -> Offset {
+        let group = self.group();
+        let sealed_end = self
+            .shared
+            .with_log_dir(|log_dir| log_dir.groups.sealed_end_offset(group));
+        self.positions()
+            .high_watermark
+            .max(sealed_end.unwrap_or(Offset(0)))
+    }
+
     /// Has this follower drop its records below `proposed_start`, within a second. Its leader has
     /// proposed that local start offset, and has committed `committed_start`.
     pub fn drop_early(&self, proposed_start: Offset, committed_start: Offset) {
@@ -340,12 +351,15 @@ pub struct SpaceShortage {
 
 impl Engine {
     /// Returns the directories that are full, with all of their replicas. For any other directory,
-    /// it returns the replicas that are among `also`, are paused, or have dropped records early.
+    /// it returns the replicas that are among `also`, are paused, have dropped records early, or
+    /// have imported records since the previous call.
     pub fn space_shortages(&self, also: &[RaftGroupId]) -> Vec<SpaceShortage> {
         let shortage_of = |host: &Arc<LogDirHost>| {
             let mut replicas = host.watched_replicas();
+            let mut others = host.space_work.take_importing();
             if host.log_dir.space.has_free_space() {
-                let others = also.iter().filter_map(|group| host.find(*group));
+                others.extend(also);
+                let others = others.into_iter().filter_map(|group| host.find(group));
                 replicas.extend(others.filter(|shared| !shared.awaits_leader()));
             } else {
                 replicas = host.partitions();

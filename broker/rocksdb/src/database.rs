@@ -237,11 +237,15 @@ fn to_error(path: &Path, error: rocksdb::Error) -> Error {
     }
 }
 
-/// Converts an error from opening. A file that the database refers to but that is missing counts as
-/// corruption.
+/// Converts an error from opening. A file that the database refers to counts as corrupt if it is
+/// missing, or has a sector that cannot be read.
 fn open_error(path: &Path, error: rocksdb::Error) -> Error {
+    let is_bad_sector =
+        |reason: &str| reason.contains("pread") && reason.contains("Input/output error");
     match to_error(path, error) {
-        Error::Io { path, reason } if reason.contains("No such file or directory") => {
+        Error::Io { path, reason }
+            if reason.contains("No such file or directory") || is_bad_sector(&reason) =>
+        {
             Error::Corrupt { path, reason }
         }
         error => error,

@@ -8,9 +8,11 @@
 
 use crate::database::{Database, file_error};
 use crate::file_table::{self, FileInfo, FileName, RUNS_DIR};
+use crate::reader::FileReader;
 use crate::{RocksSettings, descriptors, settings};
 use millrace_storage::column_families::Error;
 use millrace_storage::keys::RunId;
+use millrace_storage::run_file::RunFileReader;
 use rocksdb::Cache;
 use std::fs::{self, File};
 use std::io::ErrorKind;
@@ -31,7 +33,7 @@ pub(super) fn open(
         };
 
         // If no run is at fault, the damage is in the metadata rows or in RocksDB's manifest.
-        let bad_files = find_bad_files(path, settings, cache, &error).unwrap_or_default();
+        let bad_files = find_bad_files(path, settings, cache).unwrap_or_default();
         if bad_files.is_empty() || bad_files.iter().any(|(id, _)| evicted.contains(id)) {
             return Err(error);
         }
@@ -47,22 +49,23 @@ pub(super) fn open(
     }
 }
 
-/// Returns the ingested files that have the wrong size, or that `error` names. Changes nothing.
+/// Returns the ingested files that have the wrong size, or a bad block among those that RocksDB
+/// reads. Its own error names at most one file, and sometimes the wrong one. Changes nothing.
 fn find_bad_files(
     path: &Path,
     settings: &RocksSettings,
     cache: &Cache,
-    error: &Error,
 ) -> Result<Vec<(RunId, FileInfo)>, Error> {
     let options = settings::database_with_bad_files(settings);
     let database = Database::open_read_only(path, &options, descriptors(cache))?;
-    let reason = error.to_string();
 
     let mut files = file_table::list_ingested(&database)?;
     files.retain(|(id, file)| {
-        let name = file.name.path(*id);
-        let len = fs::metadata(path.join(&name)).map(|metadata| metadata.len());
-        len.ok() != Some(file.bytes) || reason.contains(&format!("/{}", name.display()))
+        let path = path.join(file.name.path(*id));
+        let len = fs::metadata(&path).map(|metadata| metadata.len());
+        let verified = FileReader::open_path(path)
+            .and_then(|reader| RunFileReader::new(Box::new(reader), *id).verify_end(file.bytes));
+        len.ok() != Some(file.bytes) || matches!(verified, Err(Error::Corrupt { .. }))
     });
     Ok(files)
 }

@@ -22,16 +22,19 @@ impl FileReader {
     pub fn open(database: &Path, files: &Mutex<FileTable>, id: RunId) -> Result<FileReader, Error> {
         let open = || {
             let name = files.lock().get(id).map_or(FileName::Own, |file| file.name);
-            let path = database.join(name.path(id));
-            let file = File::open(&path).map_err(|error| run_file_error(&path, "open", &error))?;
-            Ok(FileReader {
-                file: OsFile(file),
-                path,
-            })
+            FileReader::open_path(database.join(name.path(id)))
         };
 
         // A file is renamed once, which may have happened right after the lookup.
         open().or_else(|_: Error| open())
+    }
+
+    pub fn open_path(path: PathBuf) -> Result<FileReader, Error> {
+        let file = File::open(&path).map_err(|error| run_file_error(&path, "open", &error))?;
+        Ok(FileReader {
+            file: OsFile(file),
+            path,
+        })
     }
 
     /// Waits until a range of the file is in the page cache. Sending it to `/dev/null` does that

@@ -524,3 +524,17 @@ fn bad_file_of_a_closed_run_is_evicted_at_open() {
         }
     }
 }
+
+#[test]
+fn no_flipped_bit_at_the_end_of_a_closed_run_keeps_the_database_from_opening() {
+    for distance in (5..900).step_by(25) {
+        let (dir, families, [bad, good]) = two_runs(0);
+        let path = bad.path(&families);
+        drop(families);
+        flip_bit(&path, fs::metadata(&path).unwrap().len() - distance);
+
+        let families = open_in(&dir, 0);
+        assert_eq!(good.read(&families).unwrap(), good.entries);
+        assert_eq!(bad.read(&families).unwrap(), bad.entries);
+    }
+}

@@ -16,8 +16,17 @@ const FILE: &str = "reserve";
 /// The file is shortened in multiples of this size.
 const RELEASE_UNIT_BYTES: u64 = 1 << 20;
 
-/// Optional work leaves 1/N of the reserve for deletions.
-const KEPT_FOR_DELETIONS_DIVISOR: u64 = 8;
+/// How much of the reserve a write may take. A process that keeps writing to the disk takes each
+/// byte that is released, so a write that can wait must leave enough for those that end the outage.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ReserveUse {
+    /// Changes of rows that free nothing. They leave three eighths.
+    Ordinary,
+    /// Retention and sealing, which run by themselves. They leave an eighth.
+    Reclaiming,
+    /// Starting, deleting a replica, and the writes of raft.
+    LastResort,
+}
 
 pub struct SpaceReserve {
     disk: Arc<dyn Disk>,
@@ -54,16 +63,13 @@ impl SpaceReserve {
 
     /// Releases space until `needed_bytes` are free. Releases nothing if the reserve cannot cover
     /// the shortfall. The caller's write then reports the full disk.
-    pub fn ensure_free(&self, needed_bytes: u64) {
-        self.release(needed_bytes, 0);
-    }
+    pub fn ensure_free(&self, needed_bytes: u64, purpose: ReserveUse) {
+        let keep_bytes = match purpose {
+            ReserveUse::Ordinary => self.target_bytes / 8 * 3,
+            ReserveUse::Reclaiming => self.target_bytes / 8,
+            ReserveUse::LastResort => 0,
+        };
 
-    /// Like [`SpaceReserve::ensure_free`], but leaves enough for deletions.
-    pub fn ensure_free_for_sealing(&self, needed_bytes: u64) {
-        self.release(needed_bytes, self.target_bytes / KEPT_FOR_DELETIONS_DIVISOR);
-    }
-
-    fn release(&self, needed_bytes: u64, keep_bytes: u64) {
         let _resizing = self.resizing.lock();
         // One step may not be enough, if the file system's own reserved blocks are in use too.
         while let Ok(free) = self.disk.free_bytes()

@@ -216,7 +216,7 @@ fn verify(
 
     // Bad bytes at the end cost no record, but RocksDB could not open the file again.
     if part.end == run.next_offset && matches!(run.placement, Placement::Closed(_)) {
-        let verified = reader.verify_end(file);
+        let verified = reader.verify_end(file.len);
         verified.map_err(|error| classify_whole(error.into()))?;
     }
     Ok(part)

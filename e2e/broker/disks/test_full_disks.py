@@ -1,8 +1,11 @@
-"""Disks of different sizes fill up at different times. No test restarts a broker."""
+"""Disks of different sizes fill up at different times. No remedy restarts a broker."""
+
+import time
 
 import pytest
 from broker.tiered.support import alter_topic
 from harness import wait_until
+from harness.metrics import metric
 from harness.wire_admin import WireAdmin
 
 from .volumes import (
@@ -12,6 +15,7 @@ from .volumes import (
     VolumeCluster,
     Writer,
     fill_with_records,
+    has_been_full,
     wait_until_freed,
 )
 
@@ -64,3 +68,39 @@ def test_retention_reaches_a_full_follower(start_cluster, file_system):
     for writer in (clicks, orders):
         writer.write_to_each_partition()
         writer.assert_only_old_records_are_deleted()
+
+
+def test_process_that_keeps_writing_leaves_the_space_for_deletions(start_cluster):
+    cluster = start_cluster(VolumeCluster, sizes_mib=(1300, 1300, 1300), file_system="ext4")
+    clicks = Writer(cluster, "clicks")
+    clicks.write_bytes(450 * MIB)
+    clicks.flush()
+
+    # Each round takes whatever the brokers have freed or released since the previous one.
+    for _ in range(20):
+        for node in cluster.smallest(2):
+            cluster.disks[node.id].fill()
+        time.sleep(1)
+
+    alter_topic(cluster, "clicks", "retention.ms=3600000")
+    wait_until_freed(cluster, ["clicks"])
+
+
+def test_backlog_that_does_not_fit_is_paused_before_it_fills_the_disk(start_cluster):
+    cluster = start_cluster(VolumeCluster, sizes_mib=(1500, 1400, 700), file_system="ext4")
+    clicks, orders = Writer(cluster, "clicks"), Writer(cluster, "orders", value_bytes=100)
+    (follower,) = cluster.smallest(1)
+    orders.write_to_each_partition()
+
+    assert follower.stop() == 0
+    clicks.write_bytes(600 * MIB)
+    clicks.flush()
+    follower.start()
+
+    wait_until("a replica is paused", lambda: metric(follower, "millrace_directory_paused_replicas"))
+    orders.write_to_each_partition()
+    WireAdmin(cluster).wait_until_in_sync(["orders"])
+    assert not has_been_full(follower)
+
+    alter_topic(cluster, "clicks", "retention.ms=3600000")
+    wait_until_freed(cluster, ["clicks", "orders"])

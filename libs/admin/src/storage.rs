@@ -94,6 +94,7 @@ pub(crate) fn findings(reports: &StorageReports) -> Vec<Finding> {
     let mut findings = Vec::from_iter(check_rejecting(reports));
     findings.extend(directories(reports).filter_map(check_space));
     findings.extend(check_damage(reports));
+    findings.extend(reports.iter().filter_map(check_unlisted_damage));
     findings
 }
 
@@ -147,6 +148,22 @@ fn check_damage(reports: &StorageReports) -> Vec<Finding> {
         .values()
         .map(|runs| describe_damage(runs))
         .collect()
+}
+
+fn check_unlisted_damage((broker, report): (&i32, &DescribeStorageResponse)) -> Option<Finding> {
+    let directories = report.directories.iter();
+    let count: i64 = directories
+        .map(|directory| i64::from(directory.damaged_runs))
+        .sum();
+    let listed = report.damage.len();
+    (count > listed as i64).then(|| {
+        Severity::Degraded.finding(
+            format!(
+                "Broker {broker} has {count} damaged files, of which {listed} are described here."
+            ),
+            "Repeat the check after dealing with those.",
+        )
+    })
 }
 
 /// Describes the worst of one partition's damaged `runs`, each of which is on the given broker.

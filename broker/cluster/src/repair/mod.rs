@@ -232,6 +232,8 @@ impl RepairManager {
     ) -> Result<Vec<Range<Offset>>, RepairError> {
         let turn = self.repairing.clone().lock_owned().await;
         let replica = self.replica(id.group);
+        let lacking =
+            (self.damage.lock().get(&id)).map_or_default(|state| state.report.unrepaired.clone());
 
         let this = self.clone();
         let repair = move || {
@@ -244,7 +246,7 @@ impl RepairManager {
             };
 
             let started_at = Instant::now();
-            let result = replica.repair(id, &peers, permit.as_ref(), &this.is_stopping);
+            let result = replica.repair(id, &lacking, &peers, permit.as_ref(), &this.is_stopping);
             this.record_outcome(id, &replica, &result, started_at.elapsed());
             result
         };

@@ -2,7 +2,8 @@
 //! docs/design/full-disk.md.
 //!
 //! A broker that lacks space reports the affected replicas to their peers about once a second.
-//! Nothing is sent while all disks have room. One exchange serves three purposes:
+//! While all disks have room, only followers that receive a snapshot transfer are reported. One
+//! exchange serves three purposes:
 //!
 //! 1. Every peer learns how many voters have room, and rejects producers if those could not commit.
 //!    Followers learn it too, because a full leader is about to hand over to one of them.
@@ -146,7 +147,9 @@ fn apply_responses(
     let mut backlogs = Vec::new();
     for replica in &shortage.replicas {
         let response = response_of_leader(replica, responses);
-        if let Some(response) = response {
+        if let Some(response) = response
+            && !replica.has_room()
+        {
             let proposed_start = Offset(response.proposed_start);
             replica.drop_early(proposed_start, Offset(response.committed_start));
         }

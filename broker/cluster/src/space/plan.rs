@@ -30,9 +30,10 @@ pub(super) fn intakes(backlogs: &[Backlog], mut room: FollowerRoom) -> Vec<Intak
     for (position, backlog) in order {
         let bytes = backlog.bytes;
         let fits_tail = backlog.is_needed && bytes <= room.tail_bytes.max(SMALL_BACKLOG_BYTES);
+        let is_keeping_up = !backlog.is_paused && bytes <= SMALL_BACKLOG_BYTES;
         let fits_spare = room
             .spare_bytes
-            .is_some_and(|spare| bytes <= spare || !backlog.is_paused);
+            .is_some_and(|spare| bytes <= spare || is_keeping_up);
 
         if fits_tail || fits_spare {
             room.tail_bytes = room.tail_bytes.saturating_sub(bytes);
@@ -100,6 +101,12 @@ mod tests {
     fn follower_that_is_catching_up_keeps_its_room() {
         let backlogs = [paused(30), running(80)];
         assert_eq!(plan(&backlogs, Some(100), 200), [false, true]);
-        assert_eq!(plan(&backlogs, Some(50), 200), [false, true]);
+    }
+
+    #[test]
+    fn follower_stops_catching_up_if_its_backlog_does_not_fit() {
+        let backlogs = [paused(30), running(80), running(1)];
+        assert_eq!(plan(&backlogs, Some(50), 200), [true, false, true]);
+        assert_eq!(plan(&backlogs, Some(0), 200), [false, false, true]);
     }
 }

@@ -32,6 +32,8 @@ pub(super) struct ReplicaReport {
     pub has_room: bool,
     is_paused: bool,
     high_watermark: i64,
+    /// The end of its committed records, including those of an unfinished snapshot transfer.
+    stored_to: i64,
     /// The replica has dropped its records below this offset.
     dropped_to: i64,
 }
@@ -60,6 +62,7 @@ impl ReplicaReport {
             has_room: replica.has_room(),
             is_paused: matches!(replica.intake(), Intake::Paused { .. }),
             high_watermark: replica.positions().high_watermark.0,
+            stored_to: replica.stored_to().0,
             dropped_to: replica.dropped_to().0,
         }
     }
@@ -165,7 +168,7 @@ fn respond_as_leader(
 
     let proposed_start = replica.view().proposed_start();
     // While that start is uncommitted, the follower still needs the entries before it.
-    let backlog_from = Offset(report.high_watermark).max(positions.local_start);
+    let backlog_from = Offset(report.stored_to).max(positions.local_start);
     Some(LeaderResponse {
         group: report.group,
         leader: replica.peer(),

@@ -39,6 +39,21 @@ pub(super) fn repair(
     Ok(supply.discarded)
 }
 
+/// Returns whether the `unrepaired` records of an earlier attempt still have the same obstacles.
+/// That takes a few small requests, whereas another attempt would copy the whole run again.
+pub(super) fn is_still_hopeless(
+    context: &mut RepairContext<'_>,
+    unrepaired: &[UnrepairedRecords],
+) -> bool {
+    let supply = BlockSupply {
+        context,
+        permit: None,
+        discarded: Vec::new(),
+        unrepaired: Vec::new(),
+    };
+    !unrepaired.is_empty() && unrepaired.iter().all(|records| supply.still_lacks(records))
+}
+
 struct BlockSupply<'a, 'b> {
     context: &'a mut RepairContext<'b>,
     permit: Option<&'a DiscardPermit>,
@@ -58,9 +73,7 @@ impl BlockSupply<'_, '_> {
             match peers.fetch(broker, offsets.clone(), false) {
                 PeerRecords::Found { batch, purges } => {
                     let purged_to = purges.purged_to.max(self.context.purges.purged_to);
-                    let part = offsets.start..batch.next_offset.min(offsets.end);
-                    // An administrator who would give up the records prefers this copy to none.
-                    if purged_to <= offsets.start || self.permit_for(&part).is_some() {
+                    if purged_to <= offsets.start {
                         return Ok(batch);
                     }
                     obstacle = RepairObstacle::CompactedDifferently;
@@ -77,6 +90,30 @@ impl BlockSupply<'_, '_> {
         Err(UnrepairedRecords { offsets, obstacle })
     }
 
+    fn still_lacks(&self, records: &UnrepairedRecords) -> bool {
+        // The records may have expired, or the read error may have been temporary. Whether a peer
+        // can provide a whole compacted log shows only in an attempt.
+        let own = self
+            .context
+            .replica
+            .export_for_repair(records.offsets.clone());
+        if !matches!(own, PeerRecords::Missing { .. })
+            || self.context.skip_deleted(&records.offsets).is_some()
+            || records.obstacle == RepairObstacle::CompactedDifferently
+        {
+            return false;
+        }
+
+        let mut from = records.offsets.start;
+        while from < records.offsets.end {
+            match self.fetch(from..records.offsets.end) {
+                Err(lacking) if lacking.obstacle == records.obstacle => from = lacking.offsets.end,
+                _ => return false,
+            }
+        }
+        true
+    }
+
     fn permit_for(&self, offsets: &Range<Offset>) -> Option<&DiscardPermit> {
         self.permit.filter(|permit| {
             permit.offsets.start <= offsets.start && offsets.end <= permit.offsets.end
@@ -87,8 +124,9 @@ impl BlockSupply<'_, '_> {
         let permit = self.permit_for(&records.offsets);
         permit.is_some_and(|permit| match records.obstacle {
             RepairObstacle::NoCopy => true,
-            RepairObstacle::Unavailable(_) => permit.is_forced,
-            RepairObstacle::CompactedDifferently => false,
+            RepairObstacle::Unavailable(_) | RepairObstacle::CompactedDifferently => {
+                permit.is_forced
+            }
         })
     }
 

@@ -25,6 +25,7 @@ use millrace_storage::import::ImportBatch;
 use millrace_storage::keys::RunId;
 use millrace_storage::log_dir::LogDir;
 use millrace_storage::purge::{self, PurgeMark};
+use millrace_storage::rows::SealedRun;
 use std::ops::Range;
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -62,7 +63,7 @@ pub trait RepairPeers {
 #[derive(Clone, Debug)]
 pub struct DiscardPermit {
     pub offsets: Range<Offset>,
-    /// Whether it also applies while a replica that may have the records is unavailable.
+    /// Whether it also applies to records that another replica may have, but cannot provide safely.
     pub is_forced: bool,
 }
 
@@ -122,6 +123,23 @@ impl RepairContext<'_> {
     }
 }
 
+fn repair_without_loss(
+    context: &mut RepairContext<'_>,
+    run: &SealedRun,
+) -> Result<(), RepairError> {
+    let unrepaired = match blocks::repair(context, run, None) {
+        Err(RepairError::Unrepaired(unrepaired)) => unrepaired,
+        result => return result.map(drop),
+    };
+
+    let needs_prefix =
+        |records: &UnrepairedRecords| records.obstacle == RepairObstacle::CompactedDifferently;
+    if unrepaired.iter().any(needs_prefix) && prefix::replace(context, run)? {
+        return Ok(());
+    }
+    Err(RepairError::Unrepaired(unrepaired))
+}
+
 fn gap(offsets: Range<Offset>) -> ImportBatch {
     ImportBatch {
         base_offset: offsets.start,
@@ -133,10 +151,11 @@ fn gap(offsets: Range<Offset>) -> ImportBatch {
 
 impl PartitionHandle {
     /// Replaces the damaged run `id`, and returns the offsets that `permit` has let it discard.
-    /// Blocks for as long as the copy takes.
+    /// `lacking` is what the previous attempt could not get. Blocks for as long as the copy takes.
     pub fn repair(
         &self,
         id: RunId,
+        lacking: &[UnrepairedRecords],
         peers: &dyn RepairPeers,
         permit: Option<&DiscardPermit>,
         is_stopping: &AtomicBool,
@@ -154,17 +173,18 @@ impl PartitionHandle {
             is_stopping,
         };
 
-        let unrepaired = match blocks::repair(&mut context, &run, permit) {
-            Err(RepairError::Unrepaired(unrepaired)) => unrepaired,
-            result => return result,
+        // Records are discarded only after every way of getting them has failed.
+        let result = if blocks::is_still_hopeless(&mut context, lacking) {
+            Err(RepairError::Unrepaired(lacking.to_vec()))
+        } else {
+            repair_without_loss(&mut context, &run)
         };
-
-        let needs_prefix =
-            |records: &UnrepairedRecords| records.obstacle == RepairObstacle::CompactedDifferently;
-        if unrepaired.iter().any(needs_prefix) && prefix::replace(&mut context, &run)? {
-            return Ok(Vec::new());
+        match result {
+            Err(RepairError::Unrepaired(_)) if permit.is_some() => {
+                blocks::repair(&mut context, &run, permit)
+            }
+            result => result.map(|()| Vec::new()),
         }
-        Err(RepairError::Unrepaired(unrepaired))
     }
 
     /// Reads the first records of `offsets` for the repair of another replica. Blocks on disk I/O.

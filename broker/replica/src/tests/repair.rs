@@ -131,7 +131,7 @@ impl Replica {
         let run = self.engine.damaged_runs().remove(0);
         let is_stopping = AtomicBool::new(false);
         self.handle
-            .repair(run.id, &Peers(peers), permit.as_ref(), &is_stopping)
+            .repair(run.id, &[], &Peers(peers), permit.as_ref(), &is_stopping)
     }
 
     /// Returns the keys of the records that have a value.
@@ -238,4 +238,48 @@ fn value_does_not_stay_after_its_tombstone_was_purged_on_the_peer() {
     behind.damage("e");
     behind.repair(&[Some(&compacted)], None).expect("repair");
     assert_eq!(behind.values(), "acdefg");
+}
+
+#[test]
+fn discard_never_takes_a_copy_that_could_bring_a_deleted_key_back() {
+    let keys = ["a", "b", "c", "d", "e", "-b", "f"];
+    let [compacted, behind] =
+        [(); 2].map(|()| Replica::with_records(CleanupPolicy::Compact, &keys));
+    compacted.purge("g");
+    behind.write(&["g"]);
+    compacted.lose_file("a");
+    behind.damage("e");
+
+    let peers = [Some(&behind), None];
+    let unforced = compacted.repair(&peers, permit(0..100, false));
+    assert!(matches!(unforced, Err(RepairError::Unrepaired(_))));
+
+    let discarded = compacted.repair(&peers, permit(0..100, true));
+    assert!(!discarded.expect("discard").is_empty());
+    assert!(!compacted.values().contains('b'));
+}
+
+#[test]
+fn run_is_not_copied_again_until_its_records_can_be_found() {
+    let [first, second] =
+        [(); 2].map(|()| Replica::with_records(CleanupPolicy::Delete, &["a", "b"]));
+    first.damage("b");
+    let Err(RepairError::Unrepaired(lacking)) = first.repair(&[None], None) else {
+        panic!("no replica has the record");
+    };
+
+    let run = first.engine.damaged_runs().remove(0);
+    let repair = |peer| {
+        let is_stopping = AtomicBool::new(false);
+        first
+            .handle
+            .repair(run.id, &lacking, &Peers(&[peer]), None, &is_stopping)
+    };
+    let written_bytes = || first.engine.directories()[0].stats.column_family_bytes;
+    let before = written_bytes();
+    assert_unrepaired(repair(None), 1, RepairObstacle::Unavailable(0));
+    assert_eq!(written_bytes(), before);
+
+    repair(Some(&second)).expect("repair");
+    assert_eq!(first.values(), "ab");
 }

@@ -19,7 +19,7 @@ use millrace_replica::{
     AppendError, Engine, EngineOptions, Network, RaftTransport, ReplicaSpec, SharedNetwork,
 };
 use millrace_storage::disk::{Disk as _, FakeDisk};
-use millrace_storage::reserve::SpaceReserve;
+use millrace_storage::reserve::{ReserveUse, SpaceReserve};
 use raft::eraftpb::Message;
 use std::assert_matches;
 use std::path::Path;
@@ -50,14 +50,15 @@ fn check_reserve_on_a_fake_disk() {
     disk.create("filler", 8 * MIB).expect("fill the disk");
     let reserve = open();
     assert!(reserve.is_intact());
-    reserve.ensure_free(9 * MIB);
+    reserve.ensure_free(9 * MIB, ReserveUse::LastResort);
     assert!(reserve.is_intact(), "a release that cannot help is skipped");
-    reserve.ensure_free_for_sealing(8 * MIB);
+    reserve.ensure_free(8 * MIB, ReserveUse::Reclaiming);
+    reserve.ensure_free(6 * MIB, ReserveUse::Ordinary);
     assert!(
         reserve.is_intact(),
         "sealing must leave space for deletions"
     );
-    reserve.ensure_free(3 * MIB);
+    reserve.ensure_free(3 * MIB, ReserveUse::Ordinary);
     reserve.restore().expect("restore");
     assert_eq!(disk.free_bytes().expect("free space"), 3 * MIB);
     disk.remove("filler").expect("remove");

@@ -4,6 +4,7 @@ use super::{GroupStorage, LogDir};
 use crate::error::Error;
 use crate::keys;
 use crate::log::{Position, SharedLog};
+use crate::reserve::ReserveUse;
 use crate::rows::{Applied, GroupRow};
 use millrace_common::entry::SnapshotHeader;
 use millrace_common::ports::{EntryId, GroupWrite, RaftGroupId};
@@ -76,7 +77,7 @@ impl LogDir {
             }
         }
 
-        rows.commit(&changes)?;
+        rows.commit_for(ReserveUse::LastResort, &changes)?;
         for (group, row) in installed {
             group.sealed.lock().row = row;
         }

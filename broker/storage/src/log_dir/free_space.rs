@@ -4,7 +4,7 @@
 use super::LogDirOptions;
 use crate::column_families::{MIN_FREE_BYTES_FOR_ROWS, MIN_FREE_BYTES_FOR_RUNS};
 use crate::disk::Disk;
-use crate::reserve::SpaceReserve;
+use crate::reserve::{ReserveUse, SpaceReserve};
 use crate::run_file::PAGE_BYTES;
 use crate::stats::Counters;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -84,15 +84,16 @@ impl DiskSpace {
         self.reserve.get().is_none_or(SpaceReserve::is_intact)
     }
 
-    pub(crate) fn ensure_for_rows(&self) {
+    pub(crate) fn ensure_for_rows(&self, purpose: ReserveUse) {
         if let Some(reserve) = self.reserve.get() {
-            reserve.ensure_free(MIN_FREE_BYTES_FOR_ROWS + MARGIN_BYTES);
+            reserve.ensure_free(MIN_FREE_BYTES_FOR_ROWS + MARGIN_BYTES, purpose);
         }
     }
 
     pub(crate) fn ensure_for_segment(&self) {
         if let Some(reserve) = self.reserve.get() {
-            reserve.ensure_free(self.options.log.segment_bytes + MARGIN_BYTES);
+            let bytes = self.options.log.segment_bytes + MARGIN_BYTES;
+            reserve.ensure_free(bytes, ReserveUse::LastResort);
         }
     }
 
@@ -100,7 +101,10 @@ impl DiskSpace {
     pub(crate) fn ensure_for_runs(&self, bytes: u64, files: usize) {
         if let Some(reserve) = self.reserve.get() {
             let bytes = bytes + (files * PAGE_BYTES) as u64;
-            reserve.ensure_free_for_sealing(bytes + MIN_FREE_BYTES_FOR_RUNS + MARGIN_BYTES);
+            reserve.ensure_free(
+                bytes + MIN_FREE_BYTES_FOR_RUNS + MARGIN_BYTES,
+                ReserveUse::Reclaiming,
+            );
         }
     }
 

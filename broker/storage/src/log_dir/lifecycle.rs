@@ -9,6 +9,7 @@ use crate::column_families::RowChange;
 use crate::error::Error;
 use crate::group_log::GroupLog;
 use crate::keys;
+use crate::reserve::ReserveUse;
 use crate::rows::{Applied, GroupRow};
 use bytes::Bytes;
 use millrace_common::ports::{PeerId, RaftGroupId};
@@ -124,7 +125,7 @@ impl LogDir {
             changes.extend(self.rows.removals(keys::aborted_of(*id))?);
             changes.extend(sealed.runs.iter().map(|run| (keys::run(run.id(*id)), None)));
         }
-        rows.commit(&changes)?;
+        rows.commit_for(ReserveUse::LastResort, &changes)?;
         sealed.iter_mut().for_each(|sealed| sealed.deleted = true);
         // Remove the groups before their records. Otherwise a reader would report the missing
         // records as corruption.
@@ -152,7 +153,7 @@ impl LogDir {
         // Otherwise a reader would take the missing rows for a lack of aborted transactions.
         let group = self.groups.get(id).ok();
         let sealed = group.as_ref().map(|group| group.sealed.lock());
-        rows.commit(&changes)?;
+        rows.commit_for(ReserveUse::LastResort, &changes)?;
         if let Some(mut sealed) = sealed {
             sealed.deleted = true;
         }

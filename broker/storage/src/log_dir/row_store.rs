@@ -8,6 +8,7 @@ use crate::column_families::{self, ColumnFamilies, RowChange};
 use crate::erase::ErasureSignals;
 use crate::error::Error;
 use crate::keys;
+use crate::reserve::ReserveUse;
 use bytes::Bytes;
 use millrace_common::ports::RaftGroupId;
 use parking_lot::{Mutex, MutexGuard};
@@ -58,6 +59,7 @@ impl RowStore {
 
     /// Changes rows without the flush and the rollback of [`RowsGuard::commit`].
     pub(crate) fn put(&self, changes: &[RowChange]) -> Result<(), column_families::Error> {
+        self.space.ensure_for_rows(ReserveUse::Ordinary);
         self.column_families.put(changes)
     }
 
@@ -69,7 +71,6 @@ impl RowStore {
     /// rows or inspecting the data that they refer to.
     pub(crate) fn lock(&self) -> Result<RowsGuard<'_>, Error> {
         let mut pending_rollback = self.pending_rollback.lock();
-        self.space.ensure_for_rows();
         self.roll_back(&mut pending_rollback)?;
         Ok(RowsGuard {
             store: self,
@@ -79,6 +80,7 @@ impl RowStore {
 
     fn roll_back(&self, pending_rollback: &mut Vec<RowChange>) -> Result<(), Error> {
         if !pending_rollback.is_empty() {
+            self.space.ensure_for_rows(ReserveUse::LastResort);
             self.put(pending_rollback)?;
             self.flush()?;
             pending_rollback.clear();
@@ -104,6 +106,18 @@ impl RowStore {
 }
 
 impl RowsGuard<'_> {
+    /// Like [`RowsGuard::commit`], for changes that may take more of the space reserve.
+    pub(crate) fn commit_for(
+        &mut self,
+        purpose: ReserveUse,
+        changes: &[RowChange],
+    ) -> Result<(), Error> {
+        if !changes.is_empty() {
+            self.store.space.ensure_for_rows(purpose);
+        }
+        self.commit(changes)
+    }
+
     /// Writes and flushes `changes` atomically. If the flush fails, rolls them back. Otherwise a
     /// later flush could make them durable after their files had been removed or overwritten.
     pub(crate) fn commit(&mut self, changes: &[RowChange]) -> Result<(), Error> {

@@ -129,9 +129,9 @@ impl RunFileReader {
 
     /// Verifies the end of a closed file, which only RocksDB reads: the footer, the metaindex, and
     /// the blocks that the metaindex lists.
-    pub(crate) fn verify_end(&self, file: &RunFile) -> Result<(), Error> {
-        let position = file.len.saturating_sub(footer::BYTES as u64);
-        let stored = self.read(position, file.len)?;
+    pub fn verify_end(&self, file_len: u64) -> Result<(), Error> {
+        let position = file_len.saturating_sub(footer::BYTES as u64);
+        let stored = self.read(position, file_len)?;
         let Some(metaindex) = footer::decode(&stored, self.context, position) else {
             let len = footer::BYTES as u32;
             return Err(self.corrupt(BlockHandle { position, len }));

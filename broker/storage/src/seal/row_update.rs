@@ -9,6 +9,7 @@ use crate::group_log::TruncationPoint;
 use crate::keys;
 use crate::log::Position;
 use crate::log_dir::{GroupStorage, LogDir};
+use crate::reserve::ReserveUse;
 use crate::rows::{Applied, CleanupUpdate, GroupRow, Placement, SealedRun};
 use crate::runs;
 use millrace_common::entry::StateBase;
@@ -70,7 +71,7 @@ pub(crate) fn write_rows(
         }
     }
     let changes = Vec::from_iter(accepted.iter().flat_map(AcceptedUpdate::changes));
-    rows.commit(&changes)?;
+    rows.commit_for(ReserveUse::Reclaiming, &changes)?;
 
     let mut closed = Vec::new();
     let mut removed = Vec::new();

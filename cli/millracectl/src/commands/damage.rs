@@ -20,7 +20,7 @@ pub struct DiscardOptions {
     /// The offsets that `cluster health` names. Readable records in this range are kept.
     #[arg(long, value_name = "FIRST-LAST", value_parser = parse_offsets)]
     offsets: RangeInclusive<i64>,
-    /// Also discard records of which a replica on a stopped broker may have a good copy.
+    /// Also discard records of which another replica may have a copy that cannot be used now.
     #[arg(long)]
     force: bool,
 }
@@ -65,7 +65,7 @@ pub async fn discard(options: DiscardOptions, session: &Session) -> Result<()> {
                 outcomes.push(fields! { broker: broker, discarded: Vec::from_iter(ranges) });
             }
             Err(error) if error.code().is_some() && !error.is_retriable() => {
-                let hint = "--force is only for a replica whose broker will not return";
+                let hint = "--force also gives up records that another replica may have";
                 return Err(error).with_context(|| format!("broker {broker} refused ({hint})"));
             }
             Err(error) => unreachable = Some((broker, error)),
