@@ -27,6 +27,7 @@ BROKER_DOWN = (
     *CLUSTER_STARTING,
     "broker disconnected",
     "broker is sick.*stale_metadata",
+    "connection closed.*this broker's metadata is stale",
     "truncating the torn tail of the log",
     "cannot write transaction markers to all partitions",
     "inbound connection from broker failed",

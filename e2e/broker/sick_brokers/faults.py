@@ -13,7 +13,7 @@ from harness.wire_admin import WireAdmin
 
 MARKS = [
     pytest.mark.millrace_only("Apache Kafka does not detect sick brokers"),
-    pytest.mark.expect_warnings(*DISK_STALLED, "broker is sick"),
+    pytest.mark.expect_warnings(*DISK_STALLED, "broker is sick", "metadata is stale"),
 ]
 # Any test without this mark fails if a broker demotes itself.
 MAY_DEMOTE_ITSELF = pytest.mark.expect_warnings("broker has demoted itself")

@@ -86,7 +86,7 @@ def test_demoted_broker_leads_nothing_until_it_is_promoted(cluster, node, probe,
     assert metric(node, 'millrace_broker_demoted{by="administrator"}') == 1
     report = health(cluster, node)
     assert report["status"] == "healthy", report
-    assert any("demoted" in finding["problem"] for finding in report["findings"]), report
+    assert any("demoted" in warning for warning in report["warnings"]), report
 
     # Neither a preferred election nor the balancer undoes it, and the broker keeps its replicas.
     elections_before = elections(node)

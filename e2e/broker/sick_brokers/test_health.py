@@ -81,7 +81,7 @@ def test_every_source_names_the_broker_and_its_symptom(start_cluster, enter, tmp
             )
         assert health(cluster, healthy[0])["status"] != "healthy"
         wait_for_problem(
-            "the console", lambda: gateway.rest.get("/api/health")["problems"], pattern
+            "the console", lambda: gateway.rest.get("/api/health")["symptoms"], pattern
         )
 
         # The alert MillraceBrokerSick is this metric.

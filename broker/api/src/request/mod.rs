@@ -148,9 +148,10 @@ pub fn serve(
     let observation = observe::RequestObservation::new(&ctx);
 
     let start = move |ctx: RequestContext| match ctx.throttle.timer() {
-        None => dispatch(ctx, correlation_id, body),
+        None => stale_view::guard(ctx, |ctx| dispatch(ctx, correlation_id, body)),
         Some(busy) => {
-            let future = busy.measure(|| dispatch(ctx, correlation_id, body));
+            let future =
+                busy.measure(|| stale_view::guard(ctx, |ctx| dispatch(ctx, correlation_id, body)));
             throttle::timed(busy, future)
         }
     };
@@ -169,7 +170,6 @@ async fn admit_and_decode<R: messages::traits::Request>(
     api: ApiKey,
     body: Bytes,
 ) -> Result<R, String> {
-    ctx.check_view()?;
     ctx.offload_by_size().await;
     let checked = CheckedRequest::<R>::new(body, ctx.version).map_err(|error| error.to_string())?;
     let shape = *checked.shape();

@@ -62,9 +62,8 @@ pub async fn handle(ctx: &RequestContext, request: MetadataRequest) -> Reply<Met
         topics => topics.as_deref().map(deduplicate),
     };
 
-    // A client that asks only for the brokers needs them in order to go elsewhere.
-    if topics.as_ref().is_none_or(|topics| !topics.is_empty())
-        && let Err(reason) = ctx.check_view_for(ViewUse::Discovery)
+    if let Some(purpose) = view_use_of(&broker.metadata.image(), topics.as_deref())
+        && let Err(reason) = ctx.check_view_for(purpose)
     {
         return Reply::Close(reason);
     }
@@ -122,6 +121,18 @@ pub async fn handle(ctx: &RequestContext, request: MetadataRequest) -> Reply<Met
     ctx.record_wait(started.elapsed());
     response.topics.extend(denied);
     Reply::Response(response)
+}
+
+/// Returns how much a request for `topics` depends on a current view of the cluster.
+fn view_use_of(image: &MetadataImage, topics: Option<&[&MetadataRequestTopic]>) -> Option<ViewUse> {
+    let is_unknown = |topic: &&MetadataRequestTopic| find_topic(image, topic).is_none();
+    match topics {
+        // A client that asks only for the brokers needs them in order to go elsewhere.
+        Some([]) => None,
+        // A stale broker could neither create the topic, nor tell that it does not exist.
+        Some(topics) if topics.iter().any(is_unknown) => Some(ViewUse::Administration),
+        _ => Some(ViewUse::Discovery),
+    }
 }
 
 /// Returns the broker to which clients should send their admin requests. Any broker forwards them

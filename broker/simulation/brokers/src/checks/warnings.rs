@@ -30,7 +30,8 @@ const BROKER_DOWN: &[&str] = &[
     // A replica has moved away and back without its broker noticing.
     "deleted the data of a replica that was replaced",
     "slow request",
-    "broker is sick symptom=\"stale_metadata\"",
+    "stale_metadata",
+    "this broker's metadata is stale",
     "failed to create __",
     "failed to load a coordinator: the high watermark did not reach the log end",
     "failed to append coordinator records",
