@@ -62,6 +62,11 @@ pub async fn check_clients_get_away(world: &'static World, kind: FaultKind) {
         FaultKind::SlowDisk | FaultKind::HungDisk if plan.log_dir_count > 1 => {
             sleep(ESCAPE_LIMIT).await;
         }
+        FaultKind::RepeatedPauses => {
+            // One pause is no symptom, so leaderships may return until the second has ended.
+            sleep(Duration::from_secs(19)).await;
+            sick.check_leaderships_leave().await;
+        }
         _ => sick.check_leaderships_leave().await,
     }
     sick.check_others_are_not_demoted().await;
