@@ -15,6 +15,12 @@ impl Engine {
         times.max().unwrap_or_default()
     }
 
+    /// Returns how many syncs have taken a second or longer, in all directories.
+    pub fn stalled_syncs(&self) -> u64 {
+        let hosts = self.log_dirs.iter().map(|dir| &dir.host);
+        hosts.map(|host| host.log_dir.latency.stalled_syncs()).sum()
+    }
+
     pub fn has_hung_read(&self) -> bool {
         self.healthy_log_dirs()
             .any(|host| host.log_dir.latency.current_read_duration() >= HUNG_READ_THRESHOLD)

@@ -33,6 +33,8 @@ MARKS = [
 ]
 REBUILT = (
     "taking replica offline",
+    # The leader first has to read all of its own records.
+    "cannot rebuild a corrupt replica",
     "replica is corrupt; rebuilding it from the other replicas",
     "salvaged the unsealed records of a corrupt replica",
     "deleted the data of a replica that was replaced",

@@ -2,7 +2,7 @@
 
 use super::SicknessMonitor;
 use super::diagnosis::{Diagnosis, PeerVitals, Vitals};
-use crate::leadership::health::{HANG_THRESHOLD, STALL_THRESHOLD};
+use crate::leadership::health::HANG_THRESHOLD;
 use futures_util::future::join_all;
 use millrace_common::recent_duration::RecentDuration;
 use millrace_metadata::BrokerId;
@@ -21,6 +21,9 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
 /// other leaders by then.
 const PAUSE_THRESHOLD: Duration = Duration::from_millis(1_500);
 
+/// Stalls that follow each other more closely than this count as one.
+const MIN_STALL_GAP: Duration = Duration::from_secs(5);
+
 /// In a large cluster, a broker compares itself with only this many others.
 const MAX_COMPARED_BROKERS: usize = 14;
 
@@ -37,25 +40,23 @@ pub(super) struct Measurements {
     scheduling_delay: RecentDuration,
     /// When the latest stall and the one before it ended.
     stalls: [Option<Instant>; 2],
-    is_stalled: bool,
 }
 
 impl Measurements {
     fn record(&mut self, scheduling_delay: Duration, is_disk_stalled: bool, now: Instant) {
         self.scheduling_delay.record(scheduling_delay, now);
 
-        // A pause also makes a write in progress look stalled, and counts only once.
-        let is_stalled = is_disk_stalled || scheduling_delay >= PAUSE_THRESHOLD;
-        if is_stalled {
+        if is_disk_stalled || scheduling_delay >= PAUSE_THRESHOLD {
             let [latest, earlier] = self.stalls;
-            self.stalls = [Some(now), if self.is_stalled { earlier } else { latest }];
+            let continues = latest.is_some_and(|at| now - at < scheduling_delay + MIN_STALL_GAP);
+            self.stalls = [Some(now), if continues { earlier } else { latest }];
         }
-        self.is_stalled = is_stalled;
     }
 }
 
 impl SicknessMonitor {
     pub(super) async fn measure_forever(&self) {
+        let mut stalled_syncs = 0;
         loop {
             let due = Instant::now() + MEASUREMENT_INTERVAL;
             tokio::time::sleep_until(due.into()).await;
@@ -67,7 +68,11 @@ impl SicknessMonitor {
             let delay = now - due;
             let write_duration = engine.current_write_duration();
             let has_hung_read = engine.has_hung_read();
-            let is_disk_stalled = write_duration >= STALL_THRESHOLD || has_hung_read;
+
+            // A write may also wait a second for sealing, which shows only that the load is high.
+            let earlier_syncs = std::mem::replace(&mut stalled_syncs, engine.stalled_syncs());
+            let is_disk_stalled =
+                stalled_syncs > earlier_syncs || write_duration >= HANG_THRESHOLD || has_hung_read;
             self.measurements.lock().record(delay, is_disk_stalled, now);
 
             // After a pause, the disk's threads need a moment to see that their calls have ended.
@@ -178,5 +183,21 @@ impl SicknessMonitor {
             (true, false) => tracing::info!("broker has promoted itself"),
             _ => {}
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn stalls_in_quick_succession_count_as_one() {
+        let start = Instant::now();
+        let mut measurements = Measurements::default();
+        let mut stall_at = |seconds| {
+            measurements.record(Duration::ZERO, true, start + Duration::from_secs(seconds));
+            measurements.stalls.iter().flatten().count()
+        };
+        assert_eq!([0, 2, 6, 20].map(&mut stall_at), [1, 1, 1, 2]);
     }
 }

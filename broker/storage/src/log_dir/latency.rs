@@ -6,15 +6,19 @@ use parking_lot::Mutex;
 use std::collections::BTreeSet;
 use std::io;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 /// The file that a probe writes and reads. The shared log ignores it.
 const PROBE_FILE: &str = "probe";
 const PROBE_BYTES: usize = 4 << 10;
 
+const STALLED_SYNC_THRESHOLD: Duration = Duration::from_secs(1);
+
 pub struct DiskLatency {
     disk: Arc<dyn Disk>,
     sync_time: Mutex<RecentDuration>,
+    stalled_syncs: AtomicU64,
     reads: Mutex<ReadsInFlight>,
     /// Held during a probe.
     probing: Mutex<()>,
@@ -41,6 +45,7 @@ impl DiskLatency {
         DiskLatency {
             disk,
             sync_time: Mutex::default(),
+            stalled_syncs: AtomicU64::new(0),
             reads: Mutex::default(),
             probing: Mutex::default(),
         }
@@ -49,6 +54,14 @@ impl DiskLatency {
     pub(crate) fn record_sync(&self, duration: Duration) {
         let now = Instant::now();
         self.sync_time.lock().record(duration, now);
+        if duration >= STALLED_SYNC_THRESHOLD {
+            self.stalled_syncs.fetch_add(1, Ordering::Relaxed);
+        }
+    }
+
+    /// Returns how many syncs have taken a second or longer.
+    pub fn stalled_syncs(&self) -> u64 {
+        self.stalled_syncs.load(Ordering::Relaxed)
     }
 
     /// Returns how long the latest syncs of the shared log, or of a probe, have taken.
