@@ -5,8 +5,8 @@ use std::time::{Duration, Instant};
 /// A sample replaces the average if this much time has passed since the previous one.
 const MEMORY: Duration = Duration::from_secs(2);
 
-/// Each sample is weighted by the time since the previous one. One operation of a second thus counts
-/// as much as a thousand of a millisecond, as it does for a request that arrives at a random time.
+/// Each sample is weighted by the time since the previous one. One operation of a second thus
+/// counts as much as a thousand of a millisecond, as it does for a request at a random time.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct RecentDuration {
     average: Duration,

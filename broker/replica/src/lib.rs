@@ -73,7 +73,7 @@ pub use producer_eviction::ProducerLimit;
 pub use repair::{
     DiscardPermit, PeerRecords, RepairError, RepairObstacle, RepairPeers, UnrepairedRecords,
 };
-pub use space::{Intake, PeerWithoutRoom, SpaceShortage, VotersWithRoom};
+pub use space::{Admission, PeerWithoutRoom, SpaceShortage, VotersWithRoom};
 pub use stored::StoredLog;
 pub use unclean_election::survivor_membership;
 

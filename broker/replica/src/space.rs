@@ -25,7 +25,7 @@ use std::time::Instant;
 
 /// The records that a follower takes from its leader.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum Intake {
+pub enum Admission {
     /// Producers' records, of which a full disk admits only a limited amount.
     #[default]
     Normal,
@@ -56,7 +56,7 @@ pub(super) struct ReplicaSpace(Mutex<SpaceState>);
 
 #[derive(Default)]
 struct SpaceState {
-    intake: Intake,
+    admission: Admission,
     /// Boxed, because few replicas ever have such a peer.
     shortage: Option<Box<PeerShortage>>,
 }
@@ -106,19 +106,19 @@ impl EntryClass {
 }
 
 impl ReplicaSpace {
-    pub fn intake(&self) -> Intake {
-        self.0.lock().intake
+    pub fn admission(&self) -> Admission {
+        self.0.lock().admission
     }
 
     pub fn is_paused(&self) -> bool {
-        matches!(self.intake(), Intake::Paused { .. })
+        matches!(self.admission(), Admission::Paused { .. })
     }
 
     /// Returns the size of the records that the replica lacks, if it is paused.
     pub fn backlog_bytes(&self) -> u64 {
-        match self.intake() {
-            Intake::Paused { backlog_bytes } => backlog_bytes,
-            Intake::Normal | Intake::Essential => 0,
+        match self.admission() {
+            Admission::Paused { backlog_bytes } => backlog_bytes,
+            Admission::Normal | Admission::Essential => 0,
         }
     }
 
@@ -138,20 +138,20 @@ impl ReplicaSpace {
     }
 
     fn admit_entries(&self, entries: &[Entry], disk: &DiskSpace) -> bool {
-        let intake = self.intake();
-        if disk.has_free_space() && !matches!(intake, Intake::Paused { .. }) {
+        let admission = self.admission();
+        if disk.has_free_space() && !matches!(admission, Admission::Paused { .. }) {
             return true;
         }
 
         let bytes = entries.iter().map(|entry| entry.data.len() as u64).sum();
         let class = entries.iter().map(EntryClass::of).min();
-        match (class, intake) {
+        match (class, admission) {
             (None | Some(EntryClass::Control), _) => true,
-            (Some(EntryClass::Essential), _) | (_, Intake::Essential) => {
+            (Some(EntryClass::Essential), _) | (_, Admission::Essential) => {
                 disk.admit_essential_records(bytes)
             }
-            (Some(EntryClass::Produced), Intake::Normal) => disk.admit_produced_records(bytes),
-            (Some(EntryClass::Produced), Intake::Paused { .. }) => false,
+            (Some(EntryClass::Produced), Admission::Normal) => disk.admit_produced_records(bytes),
+            (Some(EntryClass::Produced), Admission::Paused { .. }) => false,
         }
     }
 
@@ -242,13 +242,13 @@ impl PartitionHandle {
         fits && !self.shared.space.is_paused()
     }
 
-    pub fn intake(&self) -> Intake {
-        self.shared.space.intake()
+    pub fn admission(&self) -> Admission {
+        self.shared.space.admission()
     }
 
-    pub fn set_intake(&self, intake: Intake) {
-        self.shared.space.0.lock().intake = intake;
-        if let (Intake::Paused { .. }, Ok(host)) = (intake, self.shared.host()) {
+    pub fn set_admission(&self, admission: Admission) {
+        self.shared.space.0.lock().admission = admission;
+        if let (Admission::Paused { .. }, Ok(host)) = (admission, self.shared.host()) {
             host.space_work.watch(self.group());
         }
     }

@@ -11,7 +11,7 @@ use millrace_common::ids::Offset;
 use millrace_common::ports::RaftGroupId;
 use millrace_metadata::BrokerId;
 use millrace_partition::Role;
-use millrace_replica::{Intake, PartitionHandle};
+use millrace_replica::{Admission, PartitionHandle};
 use raft::eraftpb::Message;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -108,7 +108,7 @@ impl Inner {
         if handle.is_offline() {
             return Err("the target replica is offline".to_owned());
         }
-        if let Intake::Paused { .. } = handle.intake() {
+        if let Admission::Paused { .. } = handle.admission() {
             return Err("the target replica is paused until its disk has room".to_owned());
         }
         // The transfer would hold a reservation on both brokers until it timed out.

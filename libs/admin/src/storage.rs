@@ -44,7 +44,7 @@ pub async fn describe(kafka: &Client, broker: i32) -> Result<DescribeStorageResp
     Error::check(response.error_code, None).map(|()| response)
 }
 
-/// Asks one broker to give up the unrepaired records of its replica within `offsets`. Returns the
+/// Asks one broker to discard the unrepaired records of its replica within `offsets`. Returns the
 /// discarded offsets, or `None` if the replica has no such records.
 pub async fn discard_damaged(
     kafka: &Client,
@@ -206,7 +206,7 @@ fn describe_damage(runs: &[(i32, &DamagedRun)]) -> Finding {
     let offsets = list_offsets(unrepaired.iter().map(|(_, range)| *range));
     Severity::Unavailable.finding(
         format!("No replica can read offsets {offsets} of {name}, so consumers stop there."),
-        format!("Give up these records ({DAMAGE_RUNBOOK}): {discard}"),
+        format!("Discard these records ({DAMAGE_RUNBOOK}): {discard}"),
     )
 }
 

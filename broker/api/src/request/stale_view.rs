@@ -38,7 +38,7 @@ fn view_use_of(api: ApiKey) -> Option<ViewUse> {
 }
 
 /// Runs `dispatch` unless another broker should answer the request. A request that is already
-/// waiting for the metadata when the view becomes stale is given up too.
+/// waiting for the metadata when the view becomes stale is abandoned too.
 pub(super) fn guard(
     ctx: RequestContext,
     dispatch: impl FnOnce(RequestContext) -> ResponseFuture,

@@ -2,7 +2,7 @@
 //! alive. Its leaderships are transferred to other brokers and do not return until it has been
 //! healthy for a while.
 //!
-//! A demoted broker gives up its leaderships in the same way. Keepalives also carry the symptoms
+//! A demoted broker transfers its leaderships in the same way. Keepalives also carry the symptoms
 //! that the module `sickness` has found.
 //!
 //! A raft worker that hangs cannot transfer its leaderships. The broker reports it instead, and the

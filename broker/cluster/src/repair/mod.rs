@@ -120,7 +120,7 @@ impl RepairManager {
     }
 
     /// Repairs the runs of `group` that have unrepaired records within the permit's offsets, and
-    /// gives up those records. Returns the offsets that were discarded.
+    /// discards those records. Returns the offsets that were discarded.
     pub async fn discard(
         self: &Arc<Self>,
         group: RaftGroupId,

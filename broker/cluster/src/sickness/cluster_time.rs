@@ -44,8 +44,8 @@ impl ClockReadings {
         self.times_ms[self.times_ms.len() / 2]
     }
 
-    /// Returns the time on which most nodes agree. A broker that knows no time yet is content if all
-    /// that have responded agree, or half of a cluster that stays down would stop its retention.
+    /// Returns the time on which most nodes agree. A broker that knows no time yet also accepts
+    /// one on which all responses agree. Otherwise nodes that stay down could stop its retention.
     fn agreed_ms(&self, is_time_known: bool) -> Option<i64> {
         let median_ms = self.median_ms();
         let agrees = |time_ms: &&i64| clock::agree(**time_ms, median_ms);

@@ -21,8 +21,8 @@ const WAIT_STEP: Duration = Duration::from_millis(500);
 const BEHIND_THRESHOLD: Duration = Duration::from_secs(3);
 const STALE_THRESHOLD: Duration = Duration::from_secs(6);
 
-/// A stale broker refuses for the first part of each cycle. In the rest, it answers the clients that
-/// can reach no other broker.
+/// A stale broker refuses for the first part of each cycle. In the rest, it answers the clients
+/// that can reach no other broker.
 const REFUSAL_CYCLE: Duration = Duration::from_secs(10);
 const REFUSAL_TIME: Duration = Duration::from_secs(8);
 

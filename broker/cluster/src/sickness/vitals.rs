@@ -191,7 +191,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn stalls_in_quick_succession_count_as_one() {
+    fn stalls_close_together_count_as_one() {
         let start = Instant::now();
         let mut measurements = Measurements::default();
         let mut stall_at = |seconds| {

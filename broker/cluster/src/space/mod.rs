@@ -28,7 +28,7 @@ use millrace_common::ids::Offset;
 use millrace_common::ports::{PeerId, RaftGroupId};
 use millrace_metadata::{BrokerId, MetadataImage, is_internal};
 use millrace_partition::Role;
-use millrace_replica::{Intake, PartitionHandle, SpaceShortage};
+use millrace_replica::{Admission, PartitionHandle, SpaceShortage};
 use plan::{Backlog, SMALL_BACKLOG_BYTES};
 use report::{LeaderResponse, ReplicaReport};
 use std::collections::{BTreeMap, HashMap};
@@ -162,25 +162,25 @@ fn apply_responses(
 
         let topic = image.topics.locate(replica.group());
         if topic.is_some_and(|(topic, _)| is_internal(&topic.name)) {
-            replica.set_intake(Intake::Essential);
+            replica.set_admission(Admission::Essential);
         } else if is_leader {
-            replica.set_intake(Intake::Normal);
+            replica.set_admission(Admission::Normal);
         } else if let Some(response) = response {
             followers.push(replica);
             backlogs.push(Backlog {
                 bytes: response.backlog_bytes,
                 is_needed: response.is_needed,
-                is_paused: matches!(replica.intake(), Intake::Paused { .. }),
+                is_paused: matches!(replica.admission(), Admission::Paused { .. }),
             });
         }
     }
 
-    let intakes = plan::intakes(&backlogs, shortage.room);
-    log_changes(&backlogs, &intakes);
+    let admissions = plan::admissions(&backlogs, shortage.room);
+    log_changes(&backlogs, &admissions);
 
     let mut catching_up = Vec::new();
-    for ((replica, backlog), intake) in followers.iter().zip(&backlogs).zip(intakes) {
-        replica.set_intake(intake);
+    for ((replica, backlog), admission) in followers.iter().zip(&backlogs).zip(admissions) {
+        replica.set_admission(admission);
         if backlog.bytes > SMALL_BACKLOG_BYTES {
             catching_up.push(replica.group());
         }
@@ -202,12 +202,15 @@ fn response_of_leader<'a>(
     (response.term == positions.term).then_some(response)
 }
 
-fn log_changes(backlogs: &[Backlog], intakes: &[Intake]) {
+fn log_changes(backlogs: &[Backlog], admissions: &[Admission]) {
     let count = |was_paused: bool| {
-        let changes = backlogs.iter().zip(intakes).filter(|(backlog, intake)| {
-            let is_paused = matches!(intake, Intake::Paused { .. });
-            backlog.is_paused == was_paused && is_paused != was_paused
-        });
+        let changes = backlogs
+            .iter()
+            .zip(admissions)
+            .filter(|(backlog, admission)| {
+                let is_paused = matches!(admission, Admission::Paused { .. });
+                backlog.is_paused == was_paused && is_paused != was_paused
+            });
         changes.count()
     };
 

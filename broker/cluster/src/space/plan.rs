@@ -3,7 +3,7 @@
 //! A follower resumes only if its whole backlog fits, smallest first. The topic that has filled the
 //! disk would otherwise fill it again at once, and stop all the others with it.
 
-use millrace_replica::Intake;
+use millrace_replica::Admission;
 use millrace_storage::log_dir::FollowerRoom;
 
 /// A backlog of this size is always tried if the leader needs it. It may consist of transaction
@@ -20,13 +20,13 @@ pub(super) struct Backlog {
     pub is_paused: bool,
 }
 
-/// Returns the intake of each follower, in the same order.
-pub(super) fn intakes(backlogs: &[Backlog], mut room: FollowerRoom) -> Vec<Intake> {
+/// Returns the admission of each follower, in the same order.
+pub(super) fn admissions(backlogs: &[Backlog], mut room: FollowerRoom) -> Vec<Admission> {
     // Followers that are catching up already come before those that wait, and keep their room.
     let mut order = Vec::from_iter(backlogs.iter().enumerate());
     order.sort_by_key(|(_, backlog)| (!backlog.is_needed, backlog.is_paused, backlog.bytes));
 
-    let mut intakes = vec![Intake::Normal; backlogs.len()];
+    let mut admissions = vec![Admission::Normal; backlogs.len()];
     for (position, backlog) in order {
         let bytes = backlog.bytes;
         let fits_tail = backlog.is_needed && bytes <= room.tail_bytes.max(SMALL_BACKLOG_BYTES);
@@ -39,12 +39,12 @@ pub(super) fn intakes(backlogs: &[Backlog], mut room: FollowerRoom) -> Vec<Intak
             room.tail_bytes = room.tail_bytes.saturating_sub(bytes);
             room.spare_bytes = room.spare_bytes.map(|spare| spare.saturating_sub(bytes));
         } else {
-            intakes[position] = Intake::Paused {
+            admissions[position] = Admission::Paused {
                 backlog_bytes: bytes,
             };
         }
     }
-    intakes
+    admissions
 }
 
 #[cfg(test)]
@@ -81,8 +81,12 @@ mod tests {
             spare_bytes: spare_mib.map(|mib| mib * MIB),
             tail_bytes: tail_mib * MIB,
         };
-        let intakes = intakes(backlogs, room);
-        Vec::from_iter(intakes.iter().map(|intake| *intake == Intake::Normal))
+        let admissions = admissions(backlogs, room);
+        Vec::from_iter(
+            admissions
+                .iter()
+                .map(|admission| *admission == Admission::Normal),
+        )
     }
 
     #[test]

@@ -7,7 +7,7 @@ use millrace_common::ports::{Members, PeerId, RaftGroupId, Term};
 use millrace_metadata::BrokerId;
 use millrace_partition::Role;
 use millrace_raft::RaftStatus;
-use millrace_replica::{Intake, PartitionHandle, PeerWithoutRoom, VotersWithRoom};
+use millrace_replica::{Admission, PartitionHandle, PeerWithoutRoom, VotersWithRoom};
 use millrace_rpc::{Request, kinds};
 use serde::{Deserialize, Serialize};
 use std::time::{Duration, Instant};
@@ -60,7 +60,7 @@ impl ReplicaReport {
             group: replica.group(),
             peer: replica.peer(),
             has_room: replica.has_room(),
-            is_paused: matches!(replica.intake(), Intake::Paused { .. }),
+            is_paused: matches!(replica.admission(), Admission::Paused { .. }),
             high_watermark: replica.positions().high_watermark.0,
             stored_to: replica.stored_to().0,
             dropped_to: replica.dropped_to().0,

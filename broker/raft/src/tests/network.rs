@@ -213,7 +213,7 @@ impl Cluster {
         self.settle_with(|_| true);
     }
 
-    /// Like [`Cluster::settle`], but `admit` may change each message, or drop it by returning false.
+    /// Like [`Cluster::settle`], but `admit` may change a message, or return false to drop it.
     pub(super) fn settle_with(&mut self, mut admit: impl FnMut(&mut Message) -> bool) {
         for round in 0.. {
             assert!(round < 1000, "the cluster did not settle");

@@ -59,11 +59,11 @@ pub trait RepairPeers {
     fn fetch(&self, broker: BrokerId, offsets: Range<Offset>, holds_purges: bool) -> PeerRecords;
 }
 
-/// An administrator's permission to give up the records that cannot be repaired.
+/// An administrator's permission to discard the records that cannot be repaired.
 #[derive(Clone, Debug)]
 pub struct DiscardPermit {
     pub offsets: Range<Offset>,
-    /// Whether it also applies to records that another replica may have, but cannot provide safely.
+    /// Whether it also applies to records that another replica may have, but cannot provide.
     pub is_forced: bool,
 }
 

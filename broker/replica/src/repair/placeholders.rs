@@ -36,7 +36,7 @@ pub(super) fn for_discarded(
         }
     }
 
-    // A consumer passes a gap only by reading a batch after it, and none may follow for a long time.
+    // A consumer passes a gap only by reading a batch after it, and none may follow for long.
     let last = end + -1;
     if batch
         .entries

@@ -135,9 +135,9 @@ impl<'a> Repair<'a> {
         })
     }
 
-    /// Switches to the new runs. `purged_to` is the offset below which the supplied records may lack
-    /// tombstones. Fails with [`Error::RunsChanged`] if the old runs have changed, or the group has
-    /// purged meanwhile.
+    /// Switches to the new runs. `purged_to` is the offset below which the supplied records may
+    /// lack tombstones. Fails with [`Error::RunsChanged`] if the old runs have changed, or the
+    /// group has purged meanwhile.
     pub fn commit(self, purged_to: Option<Offset>) -> Result<(), Error> {
         let log_dir = self.rewriter.log_dir;
         let group = self.update.group.clone();

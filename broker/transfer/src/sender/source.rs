@@ -211,8 +211,8 @@ impl<'a> SourceReplica<'a> {
         Ok(())
     }
 
-    /// Returns whether the follower's broker is sick. Producers would then be as slow as that broker
-    /// for as long as its fault lasts.
+    /// Returns whether the follower's broker is sick. Producers would then be as slow as that
+    /// broker for as long as its fault lasts.
     fn is_follower_sick(&self, handle: &PartitionHandle) -> bool {
         let broker = handle.broker_of(self.to);
         broker.is_some_and(|broker| self.inner.sick_brokers.lock().contains(&broker))

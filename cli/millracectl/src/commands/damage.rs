@@ -48,7 +48,7 @@ pub async fn discard(options: DiscardOptions, session: &Session) -> Result<()> {
     let DiscardOptions { offsets, force, .. } = &options;
     let range = format!("{} to {} of {partition}", offsets.start(), offsets.end());
     session.confirm(&format!(
-        "give up the unreadable records at offsets {range}"
+        "discard the unreadable records at offsets {range}"
     ))?;
 
     // Once one replica has discarded the records, the others repair themselves from it. Asking
@@ -65,7 +65,7 @@ pub async fn discard(options: DiscardOptions, session: &Session) -> Result<()> {
                 outcomes.push(fields! { broker: broker, discarded: Vec::from_iter(ranges) });
             }
             Err(error) if error.code().is_some() && !error.is_retriable() => {
-                let hint = "--force also gives up records that another replica may have";
+                let hint = "--force also discards records that another replica may have";
                 return Err(error).with_context(|| format!("broker {broker} refused ({hint})"));
             }
             Err(error) => unreachable = Some((broker, error)),

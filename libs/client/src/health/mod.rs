@@ -86,8 +86,8 @@ pub struct Health {
     pub brokers: BTreeMap<i32, (Broker, BrokerStatus)>,
     /// The voters that are not brokers, and that the active controller is not connected to.
     pub disconnected_controllers: BTreeSet<i32>,
-    /// The nodes that any broker describes as sick or demoted. Only Millrace does that, and only for
-    /// a principal that may describe the cluster.
+    /// The nodes that any broker describes as sick or demoted. Only Millrace does that, and only
+    /// for a principal that may describe the cluster.
     pub conditions: BTreeMap<i32, Condition>,
 }
 

@@ -1,4 +1,4 @@
-//! DiscardDamagedRecords (a Millrace extension): gives up records of the local replica that no
+//! DiscardDamagedRecords (a Millrace extension): discards records of the local replica that no
 //! replica can read, so that consumers, transfers and log compaction get past them.
 
 use crate::request::audit::Uncancellable;

@@ -75,6 +75,7 @@ const DISK_FULL: &[&str] = &[
 /// A paused broker also finds that its last write has taken long.
 const BROKER_SLOW: &[&str] = &[
     "log directory stalled or full",
+    "log directory is not responding",
     "broker is sick",
     "broker has demoted itself",
 ];
