@@ -76,6 +76,8 @@ const DISK_FULL: &[&str] = &[
 const BROKER_SLOW: &[&str] = &[
     "log directory stalled or full",
     "log directory is not responding",
+    // A replica was deleted while the read of its records for sealing hung.
+    "was released",
     "broker is sick",
     "broker has demoted itself",
 ];

@@ -46,6 +46,8 @@ pub(super) struct QueuedBatch {
     /// Whether the batch is closed to further records.
     pub is_full: bool,
     pub attempts: u32,
+    /// Whether an attempt got no response, and may still be on its way to the broker.
+    pub has_unanswered_attempt: bool,
     pub retry_at: Option<Instant>,
     /// `None` until the batch is sent, and again when it must be renumbered in a new epoch.
     pub sequence: Option<i32>,
@@ -69,6 +71,7 @@ impl QueuedBatch {
             created: now,
             is_full: false,
             attempts: 0,
+            has_unanswered_attempt: false,
             retry_at: None,
             sequence: None,
             outcome: Arc::new(outcome),

@@ -94,6 +94,8 @@ impl PartitionQueue {
             batch.sequence = None;
             self.sequences.request_epoch_bump();
         }
+        batch.has_unanswered_attempt |=
+            matches!(error, Error::Disconnected { .. } | Error::TimedOut { .. });
         batch.attempts += 1;
         batch.retry_at = Some(now + backoff(batch.attempts - 1));
         batch.payload = Some(Payload::Encoded(encoded));
@@ -108,6 +110,13 @@ impl PartitionQueue {
         match error.code() {
             // An earlier batch failed. This batch's sequence will be in order again on retry.
             Some(ErrorCode::OutOfOrderSequenceNumber) if index > 0 => ErrorAction::Retry,
+            // The unanswered attempts of the failed batch and of this one can still arrive. This
+            // batch would then be written in both epochs.
+            Some(ErrorCode::OutOfOrderSequenceNumber)
+                if self.batches[index].has_unanswered_attempt =>
+            {
+                ErrorAction::Fail
+            }
             // An earlier batch failed for good and left a gap, so no later batch was written. In a
             // transaction, that failure makes the sender discard the retry.
             Some(ErrorCode::OutOfOrderSequenceNumber) if self.sequences.needs_epoch_bump() => {

@@ -290,6 +290,31 @@ fn batch_is_renumbered_once_the_broker_reports_the_gap_before_it() {
 }
 
 #[test]
+fn batch_whose_first_attempt_may_still_arrive_is_not_renumbered() {
+    let mut partition = after_an_outage();
+    partition.take();
+    let timeout = Error::TimedOut {
+        operation: "produce".to_owned(),
+        after: Duration::ZERO,
+    };
+    let now = partition.now;
+    let queue = &mut partition.queue;
+    queue.complete(
+        1,
+        Err(timeout),
+        Bytes::new(),
+        now,
+        &|_| Duration::ZERO,
+        LIMITS,
+    );
+
+    partition.take();
+    let completion = partition.complete(1, Err(ErrorCode::OutOfOrderSequenceNumber));
+    assert!(completion.failure.is_some());
+    assert_eq!(partition.take(), Some((2, 0, 1)));
+}
+
+#[test]
 fn epoch_bump_waits_for_later_batches_in_flight() {
     let mut partition = TestPartition::established();
     for _ in 0..2 {
