@@ -68,6 +68,7 @@ const DISK_FULL: &[&str] = &[
     "need more disk space",
     "no storage space",
     "rewriting a run needs",
+    "for the copy plus a reserve of",
     "the disk is too full to copy the records that are kept",
     "log directory stalled or full",
 ];
