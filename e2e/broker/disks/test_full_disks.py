@@ -97,7 +97,9 @@ def test_backlog_that_does_not_fit_is_paused_before_it_fills_the_disk(start_clus
     clicks.flush()
     follower.start()
 
-    wait_until("a replica is paused", lambda: metric(follower, "millrace_directory_paused_replicas"))
+    wait_until(
+        "a replica is paused", lambda: metric(follower, "millrace_directory_paused_replicas")
+    )
     orders.write_to_each_partition()
     WireAdmin(cluster).wait_until_in_sync(["orders"])
     assert not has_been_full(follower)
