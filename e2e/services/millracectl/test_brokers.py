@@ -62,3 +62,13 @@ def test_broker_is_drained_with_progress_and_removed(new_ctl, start_cluster):
     admin = AdminClient(cluster.client_config())
     wait_until("broker 3 is gone", lambda: 3 not in admin.list_topics(timeout=TIMEOUT_S).brokers)
     assert sorted(read_from_start(cluster, "orders", 3, len(records))) == records
+
+
+def test_demotion_is_listed_until_the_promotion(new_ctl, start_cluster):
+    ctl = new_ctl.log_in(start_cluster(SecuredCluster))
+    assert "9" in ctl.error_of("broker demote 9")
+
+    ctl.run("broker demote 1")
+    assert row(ctl.json("broker list"), id=1, demoted=True)
+    ctl.run("broker promote 1")
+    assert row(ctl.json("broker list"), id=1, demoted=False)

@@ -16,7 +16,8 @@ from .runner import row
 pytestmark = pytest.mark.quick
 
 # The demo has its own suite.
-TESTED_ELSEWHERE = ("demo", "help")
+# The suite `disks` tests `topic discard-damaged`.
+TESTED_ELSEWHERE = ("discard-damaged", "demo", "help")
 
 
 def commands(ctl, parent=""):
