@@ -4,6 +4,8 @@ import pytest
 from harness import wait_until
 from harness.admin import FAST_BALANCER
 from harness.clients import create_topic
+from harness.installed import REPOSITORY
+from harness.markdown import code
 from harness.metrics import metric
 from harness.sickness.probes import start_probe_on, wait_for_progress
 from harness.topic_data import messages, write
@@ -24,6 +26,7 @@ from .observe import (
 
 pytestmark = MARKS
 
+GUIDE = REPOSITORY / "docs" / "operations" / "sick-brokers.md"
 PREFERRED_LEADER_NOT_AVAILABLE = 80
 SETTINGS = FAST_BALANCER | {"leader.imbalance.check.interval.seconds": 1}
 # The balancer and the automatic preferred election both run several times.
@@ -104,6 +107,25 @@ def test_demoted_broker_leads_nothing_until_it_is_promoted(cluster, node, probe,
     wait_until_listed_as_demoted(ctl)
     assert metric(node, "millrace_broker_demoted") == 0
     wait_for_progress([probe])
+
+
+def test_commands_of_the_guide(cluster, ctl):
+    node = cluster.nodes[3]
+    (find,) = code(GUIDE, "sh", "Find it").splitlines()
+    demote, show, promote = code(GUIDE, "sh", "Demote a broker").splitlines()
+
+    def output_of(line):
+        return ctl.run(line.removeprefix("millracectl ")).stdout
+
+    WireAdmin(cluster).wait_until_in_sync(["balanced"])
+    output_of(demote)
+    wait_until_others_lead(cluster, node)
+    assert "demoted" in output_of(show)
+    assert "demoted" in output_of(find)
+
+    output_of(promote)
+    wait_until("the leaderships return", lambda: led_by(node, node), interval_s=POLL_INTERVAL_S)
+    assert "demoted" not in output_of(show)
 
 
 def test_demotion_outlasts_a_rolling_restart(cluster, node, probe, ctl):

@@ -151,8 +151,9 @@ impl Client {
         let version = connection.negotiated_version::<FetchRequest>(max_version)?;
         let mut request = fetch_request(&metadata, leader, positions, limits, version);
         request.isolation_level = isolation.code();
-        let response = connection
-            .send_version(version, &request)
+        let sent = connection.send_version(version, &request);
+        let response = self
+            .leader_response(leader, &partitions, limits.max_wait, sent)
             .await
             .inspect_err(|error| self.prepare_retry(error))?;
         Error::check(response.error_code, None)?;

@@ -6,11 +6,9 @@
 
 use crate::address::Address;
 use crate::admin::group_offsets::is_coordinator_error;
-use crate::admin::groups::Coordinator;
 use crate::connection::{Connection, ConnectionSlot};
 use crate::wire::messages::traits::Request;
 use crate::{Client, Error};
-use futures_util::future::BoxFuture;
 use millrace_wire::ErrorCode;
 use std::time::Duration;
 use tokio::sync::Mutex;
@@ -78,10 +76,10 @@ impl CoordinatorConnection {
         if let Some(connection) = slot.connection() {
             return Ok(connection.clone());
         }
-        // The request takes the client's connection to any broker by itself.
-        let find = |_: Connection| self.client.lookup_coordinator(self.key_type, &self.key);
-        let lookup: BoxFuture<'_, Result<Coordinator, Error>> = Box::pin(self.client.look_up(find));
-        let coordinator = lookup.await?;
+        let coordinator = self
+            .client
+            .lookup_coordinator(self.key_type, &self.key)
+            .await?;
 
         let port = u16::try_from(coordinator.port).map_err(|_| {
             Error::Records(format!(

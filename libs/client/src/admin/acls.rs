@@ -24,7 +24,7 @@ impl Client {
         request.operation = filter.operation.code();
         request.permission_type = filter.permission.code();
         self.retry("describeAcls", || async {
-            let response = self.any_broker().await?.send(&request).await?;
+            let response = self.query(&request).await?;
             Error::check(response.error_code, response.error_message.as_deref())?;
             let acls = response.resources.iter().flat_map(|found| {
                 found.acls.iter().map(|acl| AclBinding {

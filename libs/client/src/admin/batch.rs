@@ -10,6 +10,7 @@ use futures_util::future::join_all;
 use millrace_wire::ErrorCode;
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 type Results<K, V> = BTreeMap<K, Result<V, Error>>;
 
@@ -145,7 +146,11 @@ impl Client {
             let requested = BTreeSet::from_iter(items.iter().map(partition).cloned());
             let request = send(leader, items);
             async move {
-                let mut response = request.await.inspect_err(|error| self.prepare_retry(error));
+                let partitions = Vec::from_iter(&requested);
+                let mut response = self
+                    .leader_response(leader, &partitions, Duration::ZERO, request)
+                    .await
+                    .inspect_err(|error| self.prepare_retry(error));
                 for tp in requested {
                     let result = match &mut response {
                         Ok(received) => received

@@ -4,6 +4,7 @@
 //! and log directories are requested from the broker that they belong to.
 
 use crate::client::{Client, TopicSelection};
+use crate::connection::Connection;
 use crate::controllers::{ENDPOINT_TYPE_BROKER, ENDPOINT_TYPE_CONTROLLER};
 use crate::wire::messages::{
     DescribeClusterRequest, DescribeLogDirsRequest, UnregisterBrokerRequest,
@@ -72,7 +73,7 @@ impl Client {
             .insert(NEXT_STEPS_TAG, Bytes::new());
 
         self.retry("describeCluster", || async {
-            let mut response = self.any_broker().await?.send(&request).await?;
+            let mut response = self.query(&request).await?;
             Error::check(response.error_code, response.error_message.as_deref())?;
             Ok(response.unknown_tagged_fields.remove(&NEXT_STEPS_TAG))
         })
@@ -99,8 +100,7 @@ impl Client {
         endpoint_type: i8,
         include_fenced: bool,
     ) -> Result<ClusterDescription, Error> {
-        self.retry("describeCluster", || async {
-            let connection = self.any_broker().await?;
+        let send = |connection: Connection| async move {
             let version = connection.negotiated_version::<DescribeClusterRequest>(i16::MAX)?;
             let mut request = DescribeClusterRequest::default();
             request.endpoint_type = endpoint_type;
@@ -110,7 +110,11 @@ impl Client {
                 }
                 request.include_fenced_brokers = true;
             }
-            let response = connection.send_version(version, &request).await?;
+            connection.send_version(version, &request).await
+        };
+
+        self.retry("describeCluster", || async {
+            let response = self.look_up(send).await?;
             Error::check(response.error_code, response.error_message.as_deref())?;
             let mut brokers: Vec<DescribedBroker> = response
                 .brokers

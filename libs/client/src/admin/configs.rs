@@ -282,7 +282,7 @@ impl Client {
             resource.configuration_keys = Some(keys.to_vec());
             request.resources.push(resource);
         }
-        let response = self.any_broker().await?.send(&request).await?;
+        let response = self.query(&request).await?;
 
         let mut results = Vec::new();
         for name in &names {

@@ -144,7 +144,7 @@ impl Client {
         let mut request = DescribeDelegationTokenRequest::default();
         request.owners = (!users.is_empty()).then(|| users.iter().map(to_owner).collect());
         self.retry("describeDelegationToken", || async {
-            let response = self.any_broker().await?.send(&request).await?;
+            let response = self.query(&request).await?;
             Error::check(response.error_code, None)?;
             Ok(response.tokens.iter().map(from_described).collect())
         })

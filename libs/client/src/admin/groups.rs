@@ -15,6 +15,7 @@ use crate::wire::messages::{
     FindCoordinatorRequest, GroupId, LeaveGroupRequest, ListGroupsRequest, StrBytes,
 };
 use crate::{Error, TopicPartition};
+use futures_util::future::BoxFuture;
 use millrace_wire::ErrorCode;
 use std::collections::BTreeMap;
 use std::fmt;
@@ -162,41 +163,49 @@ pub enum MemberRef {
     Instance(String),
 }
 
+/// Sends one FindCoordinator request.
+async fn request_coordinator(
+    connection: Connection,
+    key_type: CoordinatorType,
+    key: &str,
+) -> Result<Coordinator, Error> {
+    let version = connection.negotiated_version::<FindCoordinatorRequest>(i16::MAX)?;
+    let key = StrBytes::from_string(key.to_owned());
+    let mut request = FindCoordinatorRequest::default();
+    request.key_type = key_type as i8;
+    match version {
+        ..4 => request.key = key,
+        4.. => request.coordinator_keys = vec![key],
+    }
+    let response = connection.send_version(version, &request).await?;
+    match response.coordinators.into_iter().next() {
+        Some(found) => {
+            Error::check(found.error_code, found.error_message.as_deref())?;
+            Ok(Coordinator {
+                broker: found.node_id.0,
+                host: found.host.to_string(),
+                port: found.port,
+            })
+        }
+        None => {
+            Error::check(response.error_code, response.error_message.as_deref())?;
+            Ok(Coordinator {
+                broker: response.node_id.0,
+                host: response.host.to_string(),
+                port: response.port,
+            })
+        }
+    }
+}
+
 impl Client {
-    /// Sends one FindCoordinator request to any broker. Does not retry.
-    pub(crate) async fn lookup_coordinator(
-        &self,
+    /// Asks any broker for a coordinator. Does not retry.
+    pub(crate) fn lookup_coordinator<'a>(
+        &'a self,
         key_type: CoordinatorType,
-        key: &str,
-    ) -> Result<Coordinator, Error> {
-        let connection = self.any_broker().await?;
-        let version = connection.negotiated_version::<FindCoordinatorRequest>(i16::MAX)?;
-        let key = StrBytes::from_string(key.to_owned());
-        let mut request = FindCoordinatorRequest::default();
-        request.key_type = key_type as i8;
-        match version {
-            ..4 => request.key = key,
-            4.. => request.coordinator_keys = vec![key],
-        }
-        let response = connection.send_version(version, &request).await?;
-        match response.coordinators.into_iter().next() {
-            Some(found) => {
-                Error::check(found.error_code, found.error_message.as_deref())?;
-                Ok(Coordinator {
-                    broker: found.node_id.0,
-                    host: found.host.to_string(),
-                    port: found.port,
-                })
-            }
-            None => {
-                Error::check(response.error_code, response.error_message.as_deref())?;
-                Ok(Coordinator {
-                    broker: response.node_id.0,
-                    host: response.host.to_string(),
-                    port: response.port,
-                })
-            }
-        }
+        key: &'a str,
+    ) -> BoxFuture<'a, Result<Coordinator, Error>> {
+        Box::pin(self.look_up(move |connection| request_coordinator(connection, key_type, key)))
     }
 
     pub async fn find_coordinator(&self, group: &str) -> Result<Coordinator, Error> {

@@ -121,7 +121,7 @@ impl Client {
     pub async fn describe_quorum(&self) -> Result<Quorum, Error> {
         let request = describe_quorum_request();
         self.retry("describeMetadataQuorum", || async {
-            let response = self.any_broker().await?.send(&request).await?;
+            let response = self.query(&request).await?;
             Error::check(response.error_code, response.error_message.as_deref())?;
             let partition = response
                 .topics

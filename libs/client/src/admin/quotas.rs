@@ -55,7 +55,7 @@ impl Client {
         request.strict = is_strict;
 
         self.retry("describeClientQuotas", || async {
-            let response = self.any_broker().await?.send(&request).await?;
+            let response = self.query(&request).await?;
             Error::check(response.error_code, response.error_message.as_deref())?;
             let entries = response
                 .entries

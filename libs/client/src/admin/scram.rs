@@ -44,7 +44,7 @@ impl Client {
         let mut request = DescribeUserScramCredentialsRequest::default();
         request.users = (!users.is_empty()).then(|| names.collect());
         self.retry("describeUserScramCredentials", || async {
-            let response = self.any_broker().await?.send(&request).await?;
+            let response = self.query(&request).await?;
             Error::check(response.error_code, response.error_message.as_deref())?;
             let results = response.results.iter().map(|result| {
                 let known = result.credential_infos.iter().filter_map(|info| {

@@ -6,14 +6,15 @@
 //! | Closes the connection during a request | Moves at once, and repeats a lookup there |
 //! | Does not respond | Also sends a lookup to the next broker, and uses the first response |
 //!
-//! A *lookup* is a Metadata or FindCoordinator request, which is safe to send twice. No request
-//! fails earlier than its timeout, and an open connection is kept until another one is open.
+//! A *lookup* is a request that changes nothing, such as Metadata, and so is safe to send twice. No
+//! request fails earlier than its timeout, and an open connection is kept until another one is open.
 
 use super::selector::ConnectionAction;
 use super::{Client, TopicSelection, request_metadata};
 use crate::Error;
 use crate::address::Address;
 use crate::connection::Connection;
+use crate::wire::messages::traits::Request;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 use tracing::debug;
@@ -90,6 +91,12 @@ impl Client {
             .selector
             .lock()
             .record_failure(error, request_timeout, Instant::now());
+    }
+
+    /// Sends a request that changes nothing as a lookup, without retries.
+    pub(crate) async fn query<R: Request>(&self, request: &R) -> Result<R::Response, Error> {
+        self.look_up(|connection| async move { connection.send(request).await })
+            .await
     }
 
     /// Sends a lookup to any broker, and to another one if the first hangs or closes the

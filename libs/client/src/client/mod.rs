@@ -208,6 +208,29 @@ impl Client {
         Err(Error::from_code(ErrorCode::NotLeaderOrFollower, None))
     }
 
+    /// Waits for the response of broker `id`, unless that is overdue and the broker leads none of
+    /// `partitions` any more. The outcome is then unknown, as after the request's timeout.
+    ///
+    /// `max_wait` is the time for which the request asks the broker to delay its response.
+    pub(crate) async fn leader_response<T>(
+        &self,
+        id: i32,
+        partitions: &[&TopicPartition],
+        max_wait: Duration,
+        response: impl Future<Output = Result<T, Error>>,
+    ) -> Result<T, Error> {
+        // Boxed so that this rare step does not enlarge the future of every request.
+        let is_replaced = Box::pin(async {
+            sleep(max_wait + LEADER_CHECK_INTERVAL).await;
+            self.wait_for_other_leaders(id, partitions).await;
+        });
+        tokio::select! {
+            biased;
+            result = response => result,
+            () = is_replaced => Err(Error::from_code(ErrorCode::RequestTimedOut, None)),
+        }
+    }
+
     async fn wait_for_other_leaders(&self, id: i32, partitions: &[&TopicPartition]) {
         let topics = Vec::from_iter(BTreeSet::from_iter(partitions.iter().map(|tp| &*tp.topic)));
         loop {
@@ -222,17 +245,14 @@ impl Client {
         }
     }
 
-    /// Sends a request to any broker. Retries connection failures, possibly on another broker,
-    /// until `api_timeout` expires.
+    /// Sends a request that changes nothing to any broker. Retries connection failures, possibly on
+    /// another broker, until `api_timeout` expires.
     pub async fn send_to_any<R: Request>(
         &self,
         operation_name: &str,
         request: &R,
     ) -> Result<R::Response, Error> {
-        self.retry(operation_name, || async {
-            self.any_broker().await?.send(request).await
-        })
-        .await
+        self.retry(operation_name, || self.query(request)).await
     }
 
     /// Sends a request to the given broker. Retries connection failures until `api_timeout`

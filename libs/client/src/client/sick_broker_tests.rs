@@ -1,6 +1,7 @@
 //! Tests of how a client gets away from a sick first bootstrap server.
 
 use super::*;
+use crate::batches::{FetchLimits, FetchPosition};
 use crate::consumer::{Consumer, ConsumerConfig, StartPosition, TopicSubscription};
 use crate::coordinator::{CoordinatorConnection, CoordinatorType};
 use crate::fake_broker::FakeBroker;
@@ -134,4 +135,39 @@ async fn slow_response_counts_although_the_client_has_moved_on() {
 
     let refreshed = timeout(DEADLINE, brokers.client.refresh(ORDERS, false)).await;
     refreshed.expect("a result").expect("metadata");
+}
+
+#[tokio::test]
+async fn query_does_not_wait_for_a_broker_that_hangs() {
+    let brokers = TwoBrokers::start().await;
+    *brokers.first.latency.lock() = FOREVER;
+
+    let operations = brokers.client.authorized_topic_operations(&["orders"]);
+    let described = timeout(DEADLINE, operations).await;
+    described.expect("a result").expect("the operations");
+    brokers.assert_uses_second_broker();
+}
+
+#[tokio::test]
+async fn fetch_of_batches_ends_when_its_silent_broker_no_longer_leads() {
+    let brokers = TwoBrokers::start().await;
+    let client = &brokers.client;
+    client.refresh(ORDERS, false).await.expect("metadata");
+    *brokers.first.ignored_api.lock() = Some(ApiKey::Fetch);
+
+    let positions = [FetchPosition {
+        partition: TopicPartition::new("orders", 0),
+        offset: 0,
+        last_epoch: None,
+    }];
+    let limits = FetchLimits {
+        max_wait: Duration::ZERO,
+        max_bytes: 1,
+        partition_max_bytes: 1,
+    };
+    brokers.first.topics.lock().clear();
+
+    let fetched = timeout(DEADLINE, client.fetch_batches(0, &positions, limits)).await;
+    let error = fetched.expect("a result").expect_err("no response");
+    assert_eq!(error.code(), Some(ErrorCode::RequestTimedOut));
 }

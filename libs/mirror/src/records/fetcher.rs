@@ -98,7 +98,10 @@ impl Fetcher {
                         .insert(tp.clone(), Cursor::new(tp, mirror, now));
                 }
                 Ok(_) => {}
-                Err(error) => self.context.monitor.report(&tp, &Error::Target(error)),
+                Err(error) => {
+                    self.target.prepare_retry(&error);
+                    self.context.monitor.report(&tp, &Error::Target(error));
+                }
             }
         }
         self.next_load_at = now + RETRY_BACKOFF;
@@ -205,6 +208,7 @@ impl Fetcher {
                     match failed {
                         Err(error) if error.code() != Some(ErrorCode::OffsetOutOfRange) => {
                             cursor.rejected_since = None;
+                            self.context.source.prepare_retry(&error);
                             self.context.monitor.report(&tp, &Error::Source(error));
                         }
                         _ => rejected.push(tp),

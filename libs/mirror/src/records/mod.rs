@@ -18,7 +18,8 @@ use crate::topics::{Plan, Retention};
 use crate::{Error, Monitor, cluster};
 use fetcher::Fetcher;
 use millrace_client::admin::MirrorChange;
-use millrace_client::{Client, ClientConfig, TopicPartition, TopicSelection};
+use millrace_client::{Client, ClientConfig, Error as ClientError, TopicPartition, TopicSelection};
+use millrace_wire::ErrorCode;
 use millrace_wire::messages::Uuid;
 use std::collections::BTreeMap;
 use std::num::NonZeroU64;
@@ -109,6 +110,8 @@ async fn assign(context: &FetcherContext, plan: &Plan) -> BTreeMap<i32, Assignme
     for topic in plan.values() {
         for tp in &topic.partitions {
             let Some(leader) = metadata.leader(&tp.topic, tp.partition) else {
+                let error = ClientError::from_code(ErrorCode::LeaderNotAvailable, None);
+                context.source.prepare_retry(&error);
                 context.stale_leaders.notify_one();
                 continue;
             };
