@@ -17,7 +17,7 @@ use crate::quorum::{
     ForwardCommandRequest, JoinRequest, SyncedPositionsNotification,
 };
 use crate::repair::RepairRecordsRequest;
-use crate::sickness::{VitalsRequest, WallClockRequest};
+use crate::sickness::{NodeTimes, VitalsRequest, WallClockRequest};
 use crate::slot::ComponentSlot;
 use crate::space::SpaceReportRequest;
 use bytes::Bytes;
@@ -96,7 +96,8 @@ impl PeerHandler for Dispatcher {
     }
 
     fn on_duplicate(&self, broker: BrokerId) {
-        self.cluster().quorum.record_duplicate(broker);
+        let cluster = self.cluster();
+        cluster.quorum.record_duplicate(broker, cluster.context.me);
     }
 
     fn on_discovered(&self, broker: BrokerId, addresses: Vec<PeerAddress>) {
@@ -247,7 +248,7 @@ async fn route_request(
             responder.serve(body, handler).await;
         }
         WallClockRequest::KIND => {
-            let handler = |WallClockRequest| ready(millrace_process::clock::system_ms());
+            let handler = |WallClockRequest| ready(NodeTimes::now());
             responder.serve(body, handler).await;
         }
 

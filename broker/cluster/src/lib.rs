@@ -274,6 +274,7 @@ impl ClusterBuilder {
             context.clone(),
             liveness.clone(),
             leadership.clone(),
+            snapshot_transfer.clone(),
         ));
         let repairs = Arc::new(RepairManager::new(context.clone(), leadership.clone()));
         let isr = Arc::new(IsrManager::new(

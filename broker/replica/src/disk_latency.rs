@@ -21,6 +21,14 @@ impl Engine {
         hosts.map(|host| host.log_dir.latency.stalled_syncs()).sum()
     }
 
+    /// Returns the bytes written to the shared logs and the runs of all directories.
+    pub fn written_bytes(&self) -> u64 {
+        let stats = self.log_dirs.iter().map(|dir| dir.host.log_dir.stats());
+        stats
+            .map(|stats| stats.log_bytes + stats.column_family_bytes)
+            .sum()
+    }
+
     pub fn has_hung_read(&self) -> bool {
         self.healthy_log_dirs()
             .any(|host| host.log_dir.latency.current_read_duration() >= HUNG_READ_THRESHOLD)

@@ -92,6 +92,10 @@ impl CredentialSource for Credentials {
         Some(scram::from_token(image.tokens.get(id)?, key))
     }
 
+    fn now(&self) -> SystemTime {
+        clock::now()
+    }
+
     fn decoy_secret(&self) -> &[u8] {
         &self.decoy_secret
     }

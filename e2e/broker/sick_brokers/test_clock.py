@@ -1,5 +1,8 @@
 """A wrong clock on one of three brokers deletes and expires nothing."""
 
+import time
+from contextlib import suppress
+
 import pytest
 from confluent_kafka import Producer
 from harness import assert_stays, wait_until
@@ -9,7 +12,7 @@ from harness.topic_data import commit, committed, messages, write
 from harness.wire_admin import WireAdmin
 from harness.wire_client import TRANSACTION_KEY, WireClient
 
-from .faults import CLOCK_AHEAD, CLOCK_BEHIND, MARKS
+from .faults import CLOCK_AHEAD, CLOCK_BEHIND, MARKS, YEAR_S
 from .observe import led_by
 
 pytestmark = MARKS
@@ -115,15 +118,57 @@ def test_records_and_offsets_stored_by_a_clock_that_is_behind_outlast_the_repair
     assert_nothing_expires(cluster, group)
 
 
-def test_clock_that_steps_ahead_aborts_no_transaction(cluster, sick):
+def test_broker_that_starts_behind_while_a_peer_is_down_takes_the_known_time(cluster, sick):
+    create_topic_led_by(cluster, sick, "kept", {"message.timestamp.type": "LogAppendTime"})
+    assert sick.stop() == 0
+    cluster.nodes[2].kill()
+
+    def leads_again():
+        with suppress(OSError):
+            WireAdmin(cluster).elect_preferred()
+        return ("kept", 0) in led_by(sick, sick)
+
+    with CLOCK_BEHIND.inject(cluster, sick):
+        sick.start()
+        wait_until("the broker leads again", leads_again, interval_s=0.25)
+        started_ms = time.time() * 1000
+        write(cluster, "kept", VALUES)
+
+    _, timestamp_ms = messages(cluster, "kept")[0].timestamp()
+    assert timestamp_ms > started_ms - 3_600_000
+
+
+def test_timestamps_stay_valid_when_all_clocks_step_ahead(cluster, sick):
     create_topic_led_by(cluster, sick, "kept")
-    producer = begin_transaction(cluster, sick, timeout_ms=600_000)
+    producer = Producer(cluster.client_config())
+    errors = []
+
+    # Each step is the return of a host from suspension, which may just precede a comparison.
+    for offset_s in [8 * 3600, 16 * 3600, 24 * 3600]:
+        producer.produce("kept", b"before", on_delivery=lambda error, _: errors.append(error))
+        assert producer.flush(TIMEOUT_S) == 0
+        for faults in cluster.faults.values():
+            faults.clock_offset_s = offset_s
+
+        now_ms = int((time.time() + offset_s) * 1000)
+        producer.produce(
+            "kept", b"after", timestamp=now_ms, on_delivery=lambda error, _: errors.append(error)
+        )
+        assert producer.flush(TIMEOUT_S) == 0
+
+    assert errors == [None] * 6
+
+
+@pytest.mark.parametrize("offset_s", [240, YEAR_S], ids=["minutes", "year"])
+def test_clock_that_steps_ahead_aborts_no_transaction(cluster, sick, offset_s):
+    create_topic_led_by(cluster, sick, "kept")
+    producer = begin_transaction(cluster, sick, timeout_ms=120_000)
     client = WireClient(cluster.bootstrap)
 
     def is_open():
         return client.end_offset(("kept", 0), read_committed=True) == 0
 
-    with CLOCK_AHEAD.inject(cluster, sick):
+    with cluster.injecting(sick, clock_offset_s=offset_s):
         assert_stays("the transaction is open", is_open, OBSERVATION_S)
         producer.commit_transaction(TIMEOUT_S)
 

@@ -12,7 +12,7 @@ from harness.topic_data import messages, write
 from harness.wire_admin import WireAdmin
 from services.millracectl.runner import Millracectl
 
-from .faults import MARKS
+from .faults import BACKLOG, HUNG_READS, MARKS, MAY_DEMOTE_ITSELF
 from .observe import (
     POLL_INTERVAL_S,
     assert_leads_nothing,
@@ -120,12 +120,12 @@ def test_commands_of_the_guide(cluster, ctl):
     WireAdmin(cluster).wait_until_in_sync(["balanced"])
     output_of(demote)
     wait_until_others_lead(cluster, node)
-    assert "demoted" in output_of(show)
+    assert " yes " in output_of(show)
     assert "demoted" in output_of(find)
 
     output_of(promote)
     wait_until("the leaderships return", lambda: led_by(node, node), interval_s=POLL_INTERVAL_S)
-    assert "demoted" not in output_of(show)
+    assert " yes " not in output_of(show)
 
 
 def test_demotion_outlasts_a_rolling_restart(cluster, node, probe, ctl):
@@ -140,6 +140,18 @@ def test_demotion_outlasts_a_rolling_restart(cluster, node, probe, ctl):
         assert elections(node) == 0
 
     wait_until_listed_as_demoted(ctl, node)
+
+
+@MAY_DEMOTE_ITSELF
+def test_demoted_broker_takes_over_from_one_whose_reads_hang(start_cluster):
+    cluster = HUNG_READS.start_cluster(start_cluster)
+    create_topic(cluster, "pair", replica_assignment=[[1, 2]], config={"min.insync.replicas": "1"})
+    write(cluster, "pair", BACKLOG)
+    WireAdmin(cluster).wait_until_in_sync(["pair"])
+    Millracectl(cluster.directory).run(f"broker demote 2 -b {cluster.bootstrap}")
+
+    with HUNG_READS.inject(cluster, cluster.nodes[1]):
+        assert len(messages(cluster, "pair")) == len(BACKLOG)
 
 
 def test_demoted_broker_leads_where_no_other_replica_can(cluster, node, probe, ctl):

@@ -102,3 +102,12 @@ def test_partitions_keep_serving_without_a_metadata_quorum(start_cluster, enter,
     newcomers = [enter(Probe(cluster, library, topic, f"new-{library}")) for library in LIBRARIES]
     wait_for_progress(newcomers, operations=["read", "commit"])
     assert_no_remedy_since_start(nodes)
+
+
+def test_survivors_of_a_lost_zone_answer_clients(start_cluster, enter):
+    cluster = start_cluster(nodes=5)
+    nodes = list(cluster.nodes.values())
+
+    for lost in nodes[2:]:
+        enter(lost.hanging())
+    assert_keep_serving(nodes[:2], STALENESS_OBSERVATION_S)

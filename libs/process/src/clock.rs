@@ -9,8 +9,9 @@ use parking_lot::Mutex;
 use std::sync::OnceLock;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
-/// Two clocks agree if they differ by no more than this.
-pub const TOLERANCE_MS: i64 = 5 * 60 * 1_000;
+/// Two clocks agree if they differ by no more than this. It is below the default timeout of a
+/// transaction, and well above the error of a comparison.
+pub const TOLERANCE_MS: i64 = 30_000;
 
 /// What one process knows about the cluster time.
 #[derive(Default)]

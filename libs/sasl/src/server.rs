@@ -27,6 +27,11 @@ pub trait CredentialSource: Send + Sync {
         None
     }
 
+    /// Returns the time by which delegation tokens expire.
+    fn now(&self) -> SystemTime {
+        SystemTime::now()
+    }
+
     fn token_validator(&self) -> Option<&TokenValidator>;
 
     fn kerberos(&self) -> Option<&KerberosAcceptor> {

@@ -62,7 +62,7 @@ impl Symptom {
             Symptom::StaleMetadata => "has stale metadata",
             Symptom::SlowLinks => "has slow links to the other brokers",
             Symptom::WrongClock => {
-                "has a clock that is over five minutes ahead of or behind the other brokers"
+                "has a clock that is over 30 seconds ahead of or behind the other brokers"
             }
         }
     }

@@ -131,7 +131,22 @@ impl ClusterReconciler {
     ) -> Result<RestartImpact, Error> {
         let ids = Vec::from_iter(brokers.iter().map(ToString::to_string));
         let path = format!("/restart-impact?brokers={}", ids.join(","));
-        self.ask_any(snapshot, &brokers, &path).await
+        let first: RestartImpact = self.ask_any(snapshot, &brokers, &path).await?;
+        let has_other_view = snapshot
+            .pods
+            .values()
+            .any(|pod| pod.is_ready && first.down.contains(&pod.id));
+        if first.metadata_leader.is_some() || !has_other_view {
+            return Ok(first);
+        }
+
+        // The broker may be cut off from a majority that works.
+        let ids = snapshot.pods.values().map(|pod| pod.id);
+        let minority = Vec::from_iter(ids.filter(|id| !first.down.contains(id)));
+        Ok(self
+            .ask_any(snapshot, &minority, &path)
+            .await
+            .unwrap_or(first))
     }
 
     pub async fn fetch_health(&self, snapshot: &ClusterSnapshot) -> Result<ClusterHealth, Error> {

@@ -141,6 +141,7 @@ impl ImpactReporter {
         let strays = self.strays.lock().clone();
         let mut report = BrokerReport {
             is_serving: self.is_serving.load(Ordering::Acquire),
+            is_slow: self.leadership.condition(self.context.me).is_slow(),
             strays: StrayReport::new(&strays, &image, &engine, self.context.me),
             duplicate_ids: self.quorum.duplicate_ids(),
             remote_storage: self.remote_storage.lock().clone(),

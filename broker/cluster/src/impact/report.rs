@@ -13,6 +13,9 @@ use std::collections::{BTreeSet, HashMap};
 pub struct BrokerReport {
     /// The broker is neither starting nor shutting down.
     pub(super) is_serving: bool,
+    /// The broker has a symptom that makes its replicas slow.
+    #[serde(default)]
+    pub(super) is_slow: bool,
     pub(super) strays: Option<StrayReport>,
     /// The brokers under whose IDs a second process keeps trying to connect.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]

@@ -149,6 +149,21 @@ fn brokers_that_share_nothing_restart_together() {
 }
 
 #[test]
+fn slow_broker_restarts_before_the_others() {
+    let mut cluster = TestCluster::new(&[3, 4, 5]);
+    cluster.report(5).is_slow = true;
+    check(
+        &cluster,
+        &[&[4], &[5]],
+        expect![[r#"
+            [4] not safe
+              4 blocked: orders: 1 of 3 replicas would be left, and 2 are needed; broker 5 is sick; see millracectl cluster health
+            [5] safe
+        "#]],
+    );
+}
+
+#[test]
 fn down_starting_stopping_or_lagging_replicas_count_as_missing() {
     let mut lost = TestCluster::new(&[3, 4, 5]);
     lost.take_down(5);

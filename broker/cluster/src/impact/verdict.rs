@@ -81,6 +81,7 @@ pub struct ClusterReport {
     pub(super) serving: BTreeSet<BrokerId>,
     /// The brokers that have answered, but are starting or shutting down.
     pub(super) restarting: BTreeSet<BrokerId>,
+    slow: BTreeSet<BrokerId>,
     pub(super) strays: BTreeMap<BrokerId, StrayReport>,
     pub(super) duplicate_ids: BTreeSet<BrokerId>,
     pub(super) remote_storage: Vec<(BrokerId, Result<(), String>)>,
@@ -110,6 +111,9 @@ impl ClusterReport {
                 situation.serving.insert(broker);
             } else {
                 situation.restarting.insert(broker);
+            }
+            if report.is_slow {
+                situation.slow.insert(broker);
             }
             let unhealthy = report.unhealthy.into_iter().map(|group| (group, broker));
             situation.unhealthy.extend(unhealthy);
@@ -289,7 +293,9 @@ impl ClusterReport {
             return Effect::NoImpact;
         }
 
-        // Count the voters that would still be usable.
+        // Count the voters that would still be usable. A slow one is not, because every commit would
+        // wait for it. Two slow brokers must not keep each other from restarting.
+        let is_too_slow = |broker| self.slow.contains(broker) && !self.slow.contains(&last);
         let mut left = 0;
         let mut missing = String::new();
         for broker in led
@@ -297,7 +303,8 @@ impl ClusterReport {
             .iter()
             .filter(|broker| !restarting.contains(broker))
         {
-            match self.voter_problem(led, *broker) {
+            let slowness = is_too_slow(broker).then_some("is sick; see millracectl cluster health");
+            match self.voter_problem(led, *broker).or(slowness) {
                 None => left += 1,
                 Some(problem) => missing += &format!("; broker {broker} {problem}"),
             }

@@ -378,7 +378,7 @@ impl Leadership {
                     || handle.has_hung_read()
                     || !handle.has_free_space()
             };
-            let targets = if is_full || write_duration >= HANG_THRESHOLD {
+            let targets = if is_full || has_hung_read || write_duration >= HANG_THRESHOLD {
                 TransferTargets::NotStuck
             } else {
                 TransferTargets::Healthy

@@ -24,36 +24,90 @@ const MAX_COMPARISON_TIME: Duration = Duration::from_secs(10);
 /// For the pause between comparisons, one node costs as much as visiting this many partitions.
 const PARTITIONS_PER_NODE: usize = 100;
 
-/// Asks for the time of a node's system clock.
+/// Clocks that no time service sets drift apart. Within this much, they are still good enough for
+/// retention, which would otherwise never run.
+const MAX_DRIFT_MS: u64 = 5 * 60 * 1_000;
+
+/// Asks for a node's times.
 #[derive(Serialize, Deserialize)]
 pub(crate) struct WallClockRequest;
 
 impl Request for WallClockRequest {
     const KIND: u16 = kinds::WALL_CLOCK;
-    type Response = i64;
+    type Response = NodeTimes;
 }
 
-/// The times of the nodes that have responded, including this one, in ascending order.
+#[derive(Clone, Copy, Serialize, Deserialize)]
+pub(crate) struct NodeTimes {
+    system_ms: i64,
+    /// The cluster time, if the node knows it.
+    cluster_ms: Option<i64>,
+}
+
+impl NodeTimes {
+    pub fn now() -> NodeTimes {
+        NodeTimes {
+            system_ms: clock::system_ms(),
+            cluster_ms: clock::cluster_time().now_ms(),
+        }
+    }
+
+    fn advanced_by(self, elapsed: Duration) -> NodeTimes {
+        let advance = |time_ms: i64| time_ms.saturating_add(elapsed.as_millis() as i64);
+        NodeTimes {
+            system_ms: advance(self.system_ms),
+            cluster_ms: self.cluster_ms.map(advance),
+        }
+    }
+}
+
+/// The result of one comparison.
 struct ClockReadings {
-    times_ms: Vec<i64>,
+    own: NodeTimes,
+    /// The other nodes that have responded.
+    others: Vec<NodeTimes>,
     nodes: usize,
 }
 
 impl ClockReadings {
-    fn median_ms(&self) -> i64 {
-        self.times_ms[self.times_ms.len() / 2]
+    /// Returns the new cluster time, or `None` to keep the present one.
+    fn agreed_ms(&self) -> Option<i64> {
+        if let Some(median_ms) = self.median_within(clock::TOLERANCE_MS.unsigned_abs()) {
+            return Some(median_ms);
+        }
+
+        // After a restart with a wrong clock, another node still knows what a majority agreed on.
+        let is_near = |first_ms: i64, second_ms| first_ms.abs_diff(second_ms) <= MAX_DRIFT_MS;
+        if self.own.cluster_ms.is_none()
+            && let Some(known_ms) = self.others.iter().find_map(|other| other.cluster_ms)
+        {
+            return Some(known_ms);
+        }
+
+        // A rough agreement only replaces a time that is unknown or far off.
+        let median_ms = self.median_within(MAX_DRIFT_MS)?;
+        let is_known = self
+            .own
+            .cluster_ms
+            .is_some_and(|known_ms| is_near(known_ms, median_ms));
+        (!is_known).then_some(median_ms)
     }
 
-    /// Returns the time on which most nodes agree. A broker that knows no time yet also accepts
-    /// one on which all responses agree. Otherwise nodes that stay down could stop its retention.
-    fn agreed_ms(&self, is_time_known: bool) -> Option<i64> {
-        let median_ms = self.median_ms();
-        let agrees = |time_ms: &&i64| clock::agree(**time_ms, median_ms);
-        let agreeing = self.times_ms.iter().filter(agrees).count();
+    /// Returns the median of the system clocks if most nodes are within `tolerance_ms` of it. While no
+    /// node knows the time, all that have responded will do. Otherwise nodes that stay down could stop
+    /// retention.
+    fn median_within(&self, tolerance_ms: u64) -> Option<i64> {
+        let all = || self.others.iter().chain([&self.own]);
+        let mut times_ms = Vec::from_iter(all().map(|times| times.system_ms));
+        times_ms.sort_unstable();
+        let median_ms = times_ms[times_ms.len() / 2];
 
-        let is_unanimous = agreeing == self.times_ms.len() && agreeing > 1;
+        let agrees = |time_ms: &&i64| time_ms.abs_diff(median_ms) <= tolerance_ms;
+        let agreeing = times_ms.iter().filter(agrees).count();
         let is_majority = agreeing * 2 > self.nodes;
-        (is_majority || (is_unanimous && !is_time_known)).then_some(median_ms)
+        let is_unanimous = agreeing == times_ms.len() && agreeing > 1;
+        let is_unknown = all().all(|times| times.cluster_ms.is_none());
+        (is_majority || (is_unanimous && is_unknown)).then_some(median_ms)
     }
 }
 
@@ -99,8 +153,8 @@ impl SicknessMonitor {
         let started_at = Instant::now();
         let ask = async |broker| {
             let peers = &self.context.peers;
-            let time_ms = peers.call(broker, &WallClockRequest, REQUEST_TIMEOUT).await;
-            Some((time_ms.ok()?, Instant::now()))
+            let times = peers.call(broker, &WallClockRequest, REQUEST_TIMEOUT).await;
+            Some((times.ok()?, Instant::now()))
         };
         let responses = join_all(others.into_iter().map(ask)).await;
         if started_at.elapsed() >= MAX_COMPARISON_TIME {
@@ -108,29 +162,34 @@ impl SicknessMonitor {
         }
 
         // Each time is advanced to now, because the last response may have come much later.
-        let advance =
-            |(time_ms, at): (i64, Instant)| time_ms.saturating_add(at.elapsed().as_millis() as i64);
-        let mut times_ms = Vec::from_iter(responses.into_iter().flatten().map(advance));
-        let only_other_ms = times_ms.first().copied().filter(|_| nodes < MIN_NODES);
-        let own_ms = clock::system_ms();
-        times_ms.push(own_ms);
-        times_ms.sort_unstable();
-
-        let readings = ClockReadings { times_ms, nodes };
+        let responses = responses.into_iter().flatten();
+        let readings = ClockReadings {
+            others: responses
+                .map(|(times, at)| times.advanced_by(at.elapsed()))
+                .collect(),
+            own: NodeTimes::now(),
+            nodes,
+        };
         if nodes >= MIN_NODES
-            && let Some(agreed_ms) = readings.agreed_ms(clock::is_trusted())
+            && let Some(agreed_ms) = readings.agreed_ms()
         {
             cluster_time.set(agreed_ms);
         }
-        self.report_clock(own_ms, cluster_time.now_ms().or(only_other_ms), &readings);
+        self.report_clock(&readings);
     }
 
     /// Without a time to compare with, each of the nodes that disagree reports its own clock.
-    fn report_clock(&self, own_ms: i64, reference_ms: Option<i64>, readings: &ClockReadings) {
-        let agrees = |other_ms: &i64| clock::agree(own_ms, *other_ms);
+    fn report_clock(&self, readings: &ClockReadings) {
+        let own_ms = readings.own.system_ms;
+        let mut others_ms = readings.others.iter().map(|other| other.system_ms);
+        let reference_ms = if readings.nodes < MIN_NODES {
+            others_ms.next()
+        } else {
+            clock::cluster_time().now_ms()
+        };
         let is_right = match reference_ms {
-            Some(reference_ms) => agrees(&reference_ms),
-            None => readings.times_ms.iter().all(agrees),
+            Some(reference_ms) => clock::agree(own_ms, reference_ms),
+            None => others_ms.all(|other_ms| clock::agree(own_ms, other_ms)),
         };
 
         *self.clock_offset_ms.lock() = reference_ms.map(|ms| own_ms.saturating_sub(ms));
@@ -142,12 +201,41 @@ impl SicknessMonitor {
 mod tests {
     use super::*;
 
-    const RIGHT: i64 = 100 * clock::TOLERANCE_MS;
+    const RIGHT: i64 = 1_000 * MINUTE;
     const AHEAD: i64 = 2 * RIGHT;
 
+    const MINUTE: i64 = 60_000;
+
+    fn times(system_ms: i64, cluster_ms: Option<i64>) -> NodeTimes {
+        NodeTimes {
+            system_ms,
+            cluster_ms,
+        }
+    }
+
+    /// The first time is the broker's own.
     fn agreed(times_ms: &[i64], nodes: usize, is_time_known: bool) -> Option<i64> {
-        let times_ms = times_ms.to_vec();
-        ClockReadings { times_ms, nodes }.agreed_ms(is_time_known)
+        let known_ms = is_time_known.then_some(RIGHT);
+        let mut others = Vec::from_iter(times_ms.iter().map(|ms| times(*ms, known_ms)));
+        let own = others.remove(0);
+        ClockReadings { own, others, nodes }.agreed_ms()
+    }
+
+    #[test]
+    fn restarted_broker_takes_the_time_that_another_node_knows() {
+        let readings = ClockReadings {
+            own: times(AHEAD, None),
+            others: vec![times(RIGHT, Some(RIGHT))],
+            nodes: 3,
+        };
+        assert_eq!(readings.agreed_ms(), Some(RIGHT));
+    }
+
+    #[test]
+    fn drifting_clocks_give_a_first_time_but_replace_no_known_one() {
+        let drifting = [RIGHT - MINUTE, RIGHT, RIGHT + MINUTE];
+        assert_eq!(agreed(&drifting, 3, false), Some(RIGHT));
+        assert_eq!(agreed(&[RIGHT, RIGHT + 4 * MINUTE], 3, true), None);
     }
 
     #[test]

@@ -18,13 +18,14 @@ mod diagnosis;
 mod stale_view;
 mod vitals;
 
-pub(crate) use cluster_time::WallClockRequest;
+pub(crate) use cluster_time::{NodeTimes, WallClockRequest};
 pub use stale_view::ViewUse;
 pub(crate) use vitals::VitalsRequest;
 
 use crate::context::Context;
 use crate::leadership::Leadership;
 use crate::peers::Liveness;
+use millrace_transfer::SnapshotTransfer;
 use millrace_wire::condition_tag::{Condition, Symptom};
 use parking_lot::Mutex;
 use stale_view::StaleView;
@@ -37,6 +38,7 @@ pub struct SicknessMonitor {
     context: Arc<Context>,
     liveness: Arc<Liveness>,
     leadership: Arc<Leadership>,
+    snapshot_transfer: SnapshotTransfer,
     measurements: Mutex<Measurements>,
     /// Set while another broker may have a better view of the cluster.
     stale_view: Mutex<Option<StaleView>>,
@@ -58,11 +60,13 @@ impl SicknessMonitor {
         context: Arc<Context>,
         liveness: Arc<Liveness>,
         leadership: Arc<Leadership>,
+        snapshot_transfer: SnapshotTransfer,
     ) -> SicknessMonitor {
         SicknessMonitor {
             context,
             liveness,
             leadership,
+            snapshot_transfer,
             measurements: Mutex::default(),
             stale_view: Mutex::default(),
             clock_offset_ms: Mutex::default(),

@@ -46,7 +46,7 @@ pub(super) struct StaleView {
 enum Alternative {
     /// This broker is connected, and its view is current.
     Known(BrokerId),
-    /// Most of the other brokers cannot be reached from here, but clients may reach them.
+    /// No other broker can be reached from here, but clients may reach some.
     Possible,
 }
 
@@ -64,8 +64,10 @@ fn find_alternative(peers: &[(BrokerId, PeerView)]) -> Option<Alternative> {
     if let Some((broker, _)) = peers.iter().find(|(_, view)| *view == PeerView::Current) {
         return Some(Alternative::Known(*broker));
     }
-    let count = |wanted| peers.iter().filter(|(_, view)| *view == wanted).count();
-    (count(PeerView::Unreachable) > count(PeerView::Behind)).then_some(Alternative::Possible)
+
+    // Brokers that are behind together may be all that a lost zone has left.
+    let has = |wanted| peers.iter().any(|(_, view)| *view == wanted);
+    (has(PeerView::Unreachable) && !has(PeerView::Behind)).then_some(Alternative::Possible)
 }
 
 impl StaleView {
@@ -180,7 +182,7 @@ mod tests {
         assert_eq!(find(&[Behind, Current]), Some(Alternative::Known(3)));
         assert_eq!(find(&[Unreachable, Stopped]), Some(Alternative::Possible));
         assert_eq!(find(&[Behind, Behind]), None, "the quorum is lost");
-        assert_eq!(find(&[Behind, Unreachable]), None);
+        assert_eq!(find(&[Behind, Unreachable, Unreachable]), None);
         assert_eq!(find(&[Stopped, Stopped]), None);
     }
 

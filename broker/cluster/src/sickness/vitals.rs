@@ -27,12 +27,33 @@ const MIN_STALL_GAP: Duration = Duration::from_secs(5);
 /// In a large cluster, a broker compares itself with only this many others.
 const MAX_COMPARED_BROKERS: usize = 14;
 
+/// A broker that writes less than this between two diagnoses is not slowed by catching up.
+const CATCH_UP_BYTES: u64 = 4 << 20;
+
+/// After this time, only snapshot transfers can be left of catching up.
+const LOG_CATCH_UP_TIME: Duration = Duration::from_secs(60);
+
 #[derive(Serialize, Deserialize)]
 pub(crate) struct VitalsRequest;
 
 impl Request for VitalsRequest {
     const KIND: u16 = kinds::VITALS;
     type Response = Vitals;
+}
+
+/// The bytes that this broker has written since its start, and those of snapshot transfers.
+#[derive(Clone, Copy, Default)]
+struct WriteTotals {
+    written_bytes: u64,
+    transferred_bytes: u64,
+}
+
+impl WriteTotals {
+    fn shows_catch_up(self, earlier: WriteTotals, uptime: Duration) -> bool {
+        let is_busy = self.written_bytes.saturating_sub(earlier.written_bytes) >= CATCH_UP_BYTES;
+        let has_transfer = self.transferred_bytes > earlier.transferred_bytes;
+        is_busy && (has_transfer || uptime < LOG_CATCH_UP_TIME)
+    }
 }
 
 #[derive(Default)]
@@ -107,6 +128,8 @@ impl SicknessMonitor {
         let mut diagnosis = Diagnosis::default();
         let mut checks = tokio::time::interval(DIAGNOSIS_INTERVAL);
         checks.set_missed_tick_behavior(MissedTickBehavior::Skip);
+        let started_at = Instant::now();
+        let mut totals = WriteTotals::default();
 
         loop {
             checks.tick().await;
@@ -115,14 +138,26 @@ impl SicknessMonitor {
                 self.probe_disks();
             }
 
-            // A broker that has just started is busy catching up, and has no clients to harm.
-            let has_led = self.leadership.elections_won() > 0;
+            // Catching up makes any disk slow, and harms no client before the broker has led.
+            let earlier_totals = totals;
+            totals = self.write_totals();
+            let is_excused = self.leadership.elections_won() == 0
+                && totals.shows_catch_up(earlier_totals, started_at.elapsed());
+
             let mut peers = PeerVitals::default();
-            if has_led && own.is_suspicious() {
+            if !is_excused && own.is_suspicious() {
                 peers = self.ask_peers().await;
             }
             diagnosis.update(&own, &peers, self.self_demoted_peer(), Instant::now());
             self.publish(&diagnosis);
+        }
+    }
+
+    fn write_totals(&self) -> WriteTotals {
+        let engine = self.context.engine();
+        WriteTotals {
+            written_bytes: engine.map_or_default(|engine| engine.written_bytes()),
+            transferred_bytes: self.snapshot_transfer.stats().received_bytes,
         }
     }
 
@@ -153,10 +188,21 @@ impl SicknessMonitor {
     }
 
     /// Returns how the ID of the first other broker that has demoted itself compares to this one's.
+    /// An administrator's demotion takes a broker out of this count, and dedicated controllers count
+    /// only among themselves.
     fn self_demoted_peer(&self) -> Option<std::cmp::Ordering> {
+        let image = self.context.metadata.image();
+        let role = |id: &BrokerId| {
+            image
+                .brokers
+                .get(id)
+                .map(|node| node.is_dedicated_controller)
+        };
         let is_self_demoted = |id: &BrokerId| {
             let condition = self.leadership.condition(*id);
             condition.is_demoted_by(DemotedBy::Itself)
+                && !image.demoted_brokers.contains(id)
+                && role(id) == role(&self.context.me)
         };
         let first = self
             .liveness

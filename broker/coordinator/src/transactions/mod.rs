@@ -225,6 +225,9 @@ impl TransactionCoordinators {
                 () = self.stop.cancelled() => return self.slots.unload_all(),
                 _ = poll.tick() => resumed = self.resume_new_coordinators(&resumed),
                 _ = timeouts.tick() => self.for_each(|transactions, step| {
+                    if !millrace_process::clock::is_trusted() {
+                        return;
+                    }
                     for id in transactions.abort_timed_out(step) {
                         tracing::info!(transactional_id = &*id, "aborting a transaction that timed out");
                     }

@@ -47,7 +47,7 @@ impl TokenCredential {
             let reason = "unknown delegation token";
             return Err(SaslFailure::opaque(mechanism.into(), None, reason));
         };
-        if token.expires_at <= SystemTime::now() {
+        if token.expires_at <= credentials.now() {
             let owner = Some(token.owner.as_str());
             let reason = "expired delegation token";
             return Err(SaslFailure::opaque(mechanism.into(), owner, reason));

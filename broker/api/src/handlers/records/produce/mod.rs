@@ -272,7 +272,11 @@ async fn start_append(
         }
     };
 
-    let policy = BatchPolicy::for_topic(&leader_replica.topic.config, params.now_ms);
+    let policy = BatchPolicy::for_topic(
+        &leader_replica.topic.config,
+        params.now_ms,
+        clock::system_ms(),
+    );
     let producer = batch.as_ref().ok().and_then(transactional::producer_of);
     let offload = ctx.move_to(Executor::RequestPool);
     let validated = match batch {

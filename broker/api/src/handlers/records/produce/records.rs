@@ -67,10 +67,15 @@ pub struct BatchPolicy {
 }
 
 impl BatchPolicy {
-    pub fn for_topic(config: &TopicConfig, now_ms: i64) -> BatchPolicy {
+    /// A timestamp may be as late as either the cluster time or the system's clock allows. When a host
+    /// resumes from suspension, the cluster time follows only a moment later, and producers do not
+    /// retry the error.
+    pub fn for_topic(config: &TopicConfig, now_ms: i64, system_ms: i64) -> BatchPolicy {
         let keeps_timestamps = config.message_timestamp_type == TimestampType::CreateTime;
         let earliest = now_ms.saturating_sub(config.message_timestamp_before_max_ms);
-        let latest = now_ms.saturating_add(config.message_timestamp_after_max_ms);
+        let latest = now_ms
+            .max(system_ms)
+            .saturating_add(config.message_timestamp_after_max_ms);
         BatchPolicy {
             rules: RecordRules {
                 needs_keys: config.cleanup_policy.compacts,

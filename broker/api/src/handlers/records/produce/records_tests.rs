@@ -13,7 +13,7 @@ fn policy(settings: &[(&'static str, &'static str)]) -> BatchPolicy {
     };
     let broker = BrokerConfig::load(&sources).unwrap().config;
     let topic_settings = TopicSettings::new(settings.iter().copied(), &broker).unwrap();
-    BatchPolicy::for_topic(&TopicConfig::new(&topic_settings, &broker), NOW_MS)
+    BatchPolicy::for_topic(&TopicConfig::new(&topic_settings, &broker), NOW_MS, NOW_MS)
 }
 
 fn compressed(compression: Compression) -> BatchSettings {
