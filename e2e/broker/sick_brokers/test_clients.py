@@ -1,11 +1,15 @@
 """Clients get away from a sick broker, and leadership returns after the repair."""
 
+from contextlib import closing
+
 import pytest
+from confluent_kafka import Consumer
 from harness import assert_stays, wait_until
 from harness.metrics import metric
 from harness.sickness.probes import (
     LIBRARIES,
     Probe,
+    create_topic_led_by,
     key_coordinated_by,
     start_probe_on,
     wait_for_progress,
@@ -38,6 +42,8 @@ from .observe import (
     wait_until_healthy,
     wait_until_others_lead,
 )
+
+LEADER_NOT_AVAILABLE = 5
 
 pytestmark = [*MARKS, MAY_DEMOTE_ITSELF]
 each_role = pytest.mark.parametrize(
@@ -154,6 +160,37 @@ def test_clients_get_away_from_a_hung_disk(start_cluster, enter, observation_s, 
         assert_clients_get_away(cluster, sick, probes, observation_s)
 
     wait_until("it serves clients again", lambda: is_ready(sick) and not turns_clients_away(sick))
+
+
+def test_new_librdkafka_consumers_get_away_from_stale_metadata(start_cluster, enter):
+    cluster = HUNG_DISK.start_cluster(start_cluster)
+    sick = pick_broker(cluster)
+    healthy = peers(cluster, sick)[0]
+    create_topic_led_by(cluster, healthy, "known")
+    key_coordinated_by(healthy, "group")
+
+    with HUNG_DISK.inject(cluster, sick):
+        create_topic_through(healthy, "unknown")
+        wait_until("it turns clients away", lambda: turns_clients_away(sick), ESCAPE_TIMEOUT_S, 1)
+
+        # A client that does not name its software may be librdkafka.
+        body = {"Topics": [{"Name": "known"}, {"Name": "unknown"}], "AllowAutoTopicCreation": True}
+        response = WireClient(sick.address).send(sick.address, "Metadata", 9, body)
+        assert [topic["ErrorCode"] for topic in response["Topics"]] == [0, LEADER_NOT_AVAILABLE]
+
+        # Only a few of the consumers happen to ask the sick broker for their topic.
+        consumers = []
+        for number, topic in enumerate(["known", "unknown"] * 20):
+            config = cluster.client_config() | {"group.id": f"group-{number}"}
+            consumers.append(enter(closing(Consumer(config))))
+            consumers[-1].subscribe([topic])
+
+        def have_joined():
+            for consumer in consumers:
+                consumer.poll(0)
+            return all(consumer.assignment() for consumer in consumers)
+
+        wait_until("all consumers have their partition", have_joined, ESCAPE_TIMEOUT_S)
 
 
 def create_topic_through(node, name):

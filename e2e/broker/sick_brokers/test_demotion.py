@@ -4,6 +4,7 @@ import pytest
 from harness import wait_until
 from harness.admin import FAST_BALANCER
 from harness.clients import create_topic
+from harness.faults import TWO_REPLICAS
 from harness.installed import REPOSITORY
 from harness.markdown import code
 from harness.metrics import metric
@@ -143,6 +144,7 @@ def test_demotion_outlasts_a_rolling_restart(cluster, node, probe, ctl):
 
 
 @MAY_DEMOTE_ITSELF
+@pytest.mark.expect_warnings(*TWO_REPLICAS)
 def test_demoted_broker_takes_over_from_one_whose_reads_hang(start_cluster):
     cluster = HUNG_READS.start_cluster(start_cluster)
     create_topic(cluster, "pair", replica_assignment=[[1, 2]], config={"min.insync.replicas": "1"})

@@ -9,7 +9,13 @@ import pytest
 from harness import assert_stays
 from harness.faults import TWO_REPLICAS
 from harness.metrics import metric
-from harness.sickness.probes import LIBRARIES, Probe, start_probe_on, wait_for_progress
+from harness.sickness.probes import (
+    LIBRARIES,
+    Probe,
+    key_coordinated_by,
+    start_probe_on,
+    wait_for_progress,
+)
 from harness.wire_admin import WireAdmin
 
 from .faults import MARKS, REPEATED_PAUSES, SLOW_SYNCS, STARVED, each_fault
@@ -108,6 +114,8 @@ def test_survivors_of_a_lost_zone_answer_clients(start_cluster, enter):
     cluster = start_cluster(nodes=5)
     nodes = list(cluster.nodes.values())
 
+    # This creates the coordinators' topic, which needs the quorum.
+    key_coordinated_by(nodes[0], "group")
     for lost in nodes[2:]:
         enter(lost.hanging())
     assert_keep_serving(nodes[:2], STALENESS_OBSERVATION_S)

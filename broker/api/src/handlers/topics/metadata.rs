@@ -43,9 +43,10 @@ const FIRST_VERSION_WITH_TOPIC_IDS: i16 = 12;
 /// The memory for one partition in a response, as a struct and encoded.
 const PARTITION_BYTES: usize = 320;
 
-/// The software names (KIP-511) of the clients that can safely lose a broker while leaders change.
-/// Any other client may embed librdkafka, which cannot; see [`Cluster::was_recently_up`].
-const CLIENTS_WITHOUT_LISTING_DELAY: [&str; 2] = ["apache-kafka-java", "millrace-client"];
+/// The software names (KIP-511) of the clients that are known not to embed librdkafka. That library
+/// cannot safely lose a broker while leaders change (see [`Cluster::was_recently_up`]), or a
+/// connection during a request for its topics.
+const CLIENTS_WITHOUT_LIBRDKAFKA: [&str; 2] = ["apache-kafka-java", "millrace-client"];
 
 pub async fn handle(ctx: &RequestContext, request: MetadataRequest) -> Reply<MetadataResponse> {
     let broker = &ctx.broker;
@@ -62,16 +63,23 @@ pub async fn handle(ctx: &RequestContext, request: MetadataRequest) -> Reply<Met
         topics => topics.as_deref().map(deduplicate),
     };
 
+    let mut is_stale = false;
     if let Some(purpose) = view_use_of(&broker.metadata.image(), topics.as_deref())
         && let Err(reason) = ctx.check_view_for(purpose)
     {
-        return Reply::Close(reason);
+        // librdkafka repeats a failed request for topics only on the same broker, and then sends no
+        // other for a minute. It therefore gets a response before its connection is closed.
+        if topics.is_none() || !may_embed_librdkafka(ctx) {
+            return Reply::Close(reason);
+        }
+        is_stale = true;
     }
 
     let mut denied = Vec::new();
     if let Some(topics) = &mut topics {
-        let creates =
-            request.allow_auto_topic_creation && broker.config().auto_create_topics_enable;
+        let creates = !is_stale
+            && request.allow_auto_topic_creation
+            && broker.config().auto_create_topics_enable;
         let missing;
         (denied, missing) = authorize(ctx, topics, creates).await;
         create_missing(ctx, missing).await;
@@ -113,6 +121,13 @@ pub async fn handle(ctx: &RequestContext, request: MetadataRequest) -> Reply<Met
     }
     response.topics = builder.topics(topics.as_deref());
 
+    if is_stale {
+        response.topics.extend(denied);
+        response.topics.iter_mut().for_each(make_absence_retriable);
+        ctx.caller.closing.cancel();
+        return Reply::Response(response);
+    }
+
     let started = Instant::now();
     if !builder.leaders_are_alive(&response.topics).await {
         response.topics = builder.topics(topics.as_deref());
@@ -121,6 +136,22 @@ pub async fn handle(ctx: &RequestContext, request: MetadataRequest) -> Reply<Met
     ctx.record_wait(started.elapsed());
     response.topics.extend(denied);
     Reply::Response(response)
+}
+
+fn may_embed_librdkafka(ctx: &RequestContext) -> bool {
+    let software = ctx.caller.software.get();
+    software.is_none_or(|(name, _)| !CLIENTS_WITHOUT_LIBRDKAFKA.contains(&name.as_str()))
+}
+
+/// A stale broker cannot tell that a topic does not exist.
+fn make_absence_retriable(topic: &mut MetadataResponseTopic) {
+    let unknown = [
+        ErrorCode::UnknownTopicOrPartition,
+        ErrorCode::UnknownTopicId,
+    ];
+    if unknown.map(code).contains(&topic.error_code) {
+        topic.error_code = code(ErrorCode::LeaderNotAvailable);
+    }
 }
 
 /// Returns how much a request for `topics` depends on a current view of the cluster.
@@ -257,9 +288,7 @@ pub fn registered_brokers(ctx: &RequestContext, is_alive: bool) -> Vec<MetadataR
     // Admin clients send requests to every listed broker, so one that has shut down is omitted at
     // once. A broker without a quorum keeps listing it. Otherwise, ListGroups would succeed without
     // the groups that the stopped broker coordinated.
-    let software = ctx.caller.software.get();
-    let omits_at_once =
-        software.is_some_and(|(name, _)| CLIENTS_WITHOUT_LISTING_DELAY.contains(&name.as_str()));
+    let omits_at_once = !may_embed_librdkafka(ctx);
     let is_listed = |id| {
         if omits_at_once && cluster.has_shut_down(id) {
             cluster.may_be_up(id)
@@ -477,12 +506,12 @@ impl TopicMetadataBuilder<'_> {
         let hosted = self.hosting.topic_by_id(&topic.id);
         let handle = hosted.and_then(|hosted| hosted.partition(index));
         let healthy = handle.filter(|handle| !handle.is_offline());
-        let positions = healthy.map(|handle| handle.positions());
-        let announced = self
-            .cluster
-            .leaders()
-            .get(group)
-            .filter(|lead| self.cluster.may_lead(lead.broker));
+        // A replica that has gone offline still knows its term.
+        let local = handle.map(|handle| handle.positions());
+        let positions = local.filter(|_| healthy.is_some());
+        let announced = self.cluster.leaders().get(group).filter(|lead| {
+            self.cluster.may_lead(lead.broker) && lead.epoch() >= ended_epoch(local)
+        });
 
         let local_is_offline = hosted.is_some() && healthy.is_none();
         let is_offline = |id: &i32| {
@@ -511,8 +540,6 @@ impl TopicMetadataBuilder<'_> {
                 response.isr_nodes = ids(&ordered_isr(replicas, &lead.in_sync));
             }
             _ => {
-                // A replica that has gone offline still knows its term.
-                let local = handle.map(|handle| handle.positions());
                 response.error_code = code(ErrorCode::LeaderNotAvailable);
                 response.leader_id = BrokerId(-1);
                 response.leader_epoch = self.epoch_without_leader(group, local);
@@ -551,13 +578,8 @@ impl TopicMetadataBuilder<'_> {
         if injected::is_active(InjectedBug::EpochLostInElection) {
             return local.map_or(-1, |positions| epoch(&positions));
         }
-        if let Some(announced) = self.cluster.leaders().last_epoch(group) {
-            return announced;
-        }
-
-        // No leader has been announced since this broker started. The local replica's term may
-        // belong to a leader that is about to be announced.
-        local.map_or(-1, |positions| (epoch(&positions) - 1).max(-1))
+        let announced = self.cluster.leaders().last_epoch(group);
+        announced.unwrap_or(-1).max(ended_epoch(local))
     }
 
     fn omit_down_replicas(&self, response: &mut MetadataResponsePartition) {
@@ -580,4 +602,11 @@ fn ordered_isr(replicas: &[i32], in_sync: &[i32]) -> Vec<i32> {
     let mut ids = replicas.to_vec();
     ids.retain(|id| in_sync.contains(id));
     ids
+}
+
+/// Returns the latest epoch that the local replica knows to have ended, or -1. The replica's own term
+/// may belong to a leader that is about to be announced. A broker that was paused can still announce
+/// a much older one.
+fn ended_epoch(local: Option<Positions>) -> i32 {
+    local.map_or(-1, |positions| (epoch(&positions) - 1).max(-1))
 }
