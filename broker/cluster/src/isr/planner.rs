@@ -119,7 +119,7 @@ impl MembershipPlanner {
 
         // A new replica joins as a learner.
         let members = Vec::from_iter(status.membership.all());
-        let missing = select(group.needed_members(), |peer| !members.contains(&peer));
+        let missing = select(&group.needed_members(), |peer| !members.contains(&peer));
         let surplus = select(&members, |peer| !group.target.contains(&peer));
         if !self.has_fresh_metadata && (!missing.is_empty() || !surplus.is_empty()) {
             return MembershipStep::RefreshMetadata;
@@ -265,18 +265,17 @@ impl GroupView<'_> {
         self.partition.peers.contains(&peer) && !self.unready.contains_key(&peer)
     }
 
-    /// Returns the replicas that must be members. That includes those which a blocked reassignment
-    /// is moving away, if one of them has to take the place of a lost voter meanwhile.
-    fn needed_members(&self) -> &[PeerId] {
+    /// Returns the replicas that must be members. That includes the original ones which a blocked
+    /// reassignment is moving away, if one of them has to take the place of a lost voter meanwhile.
+    fn needed_members(&self) -> Vec<PeerId> {
         let assigned = &self.partition.peers;
         let voters = &self.status.membership.voters;
         let has_lost_voter = voters.iter().any(|voter| !assigned.contains(voter));
+        let needs_originals = has_lost_voter && self.wait().is_some_and(|wait| wait.is_blocked());
 
-        if has_lost_voter && self.wait().is_some_and(|wait| wait.is_blocked()) {
-            assigned
-        } else {
-            &self.target
-        }
+        select(assigned, |peer| {
+            self.target.contains(&peer) || (needs_originals && self.is_original(peer))
+        })
     }
 
     fn is_majority_down(&self) -> bool {

@@ -225,6 +225,13 @@ fn lost_voter_that_a_move_would_remove_is_replaced_only_if_the_move_is_blocked()
 }
 
 #[test]
+fn replica_of_an_abandoned_move_does_not_replace_a_lost_voter() {
+    let mut moving = group(3, &[1, 2, 4], &[1, 2, 9], &[3, 5]).with(3, CatchingUp);
+    moving.partition = moving.partition.with_reassignment(&[1, 2, 5]);
+    assert_eq!(moving.with(5, Down).step(), wait(5, Down));
+}
+
+#[test]
 fn leaving_voter_of_two_is_demoted_until_it_returns_even_during_a_move() {
     let moving = |voters, learners| group(2, &[1, 3], voters, learners).with(3, CatchingUp);
     let mut leaving = moving(&[1, 2], &[3]).with(2, ShuttingDown);
