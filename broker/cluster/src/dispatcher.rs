@@ -96,8 +96,7 @@ impl PeerHandler for Dispatcher {
     }
 
     fn on_duplicate(&self, broker: BrokerId) {
-        let cluster = self.cluster();
-        cluster.quorum.record_duplicate(broker, cluster.context.me);
+        self.cluster().quorum.record_duplicate(broker);
     }
 
     fn on_discovered(&self, broker: BrokerId, addresses: Vec<PeerAddress>) {

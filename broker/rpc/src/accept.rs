@@ -48,6 +48,8 @@ enum ConnectionRejection {
     WrongBroker { ours: BrokerId, wanted: BrokerId },
     #[error("broker ID {0} is in use by another connected process")]
     InUse(BrokerId),
+    #[error("broker ID {0} is in use by another connected process, which is not responding")]
+    InUseBySilentProcess(BrokerId),
     #[error("broker ID {0} is the listening broker's own ID")]
     OwnId(BrokerId),
     #[error("the listening broker already knows the maximum number of brokers")]
@@ -362,6 +364,13 @@ async fn admit(
             Err(ConnectionConflict::DuplicateId) => {
                 // The other process may have vanished while its link was idle.
                 context.detector.lock().on_activity(hello.broker);
+
+                // A starved broker needs long to time the other process out. The new one must not
+                // take that for a duplicate of its ID, and exit.
+                if context.detector.lock().is_suspected(hello.broker) {
+                    return Err(ConnectionRejection::InUseBySilentProcess(hello.broker));
+                }
+
                 context.handler.on_duplicate(hello.broker);
                 return Err(ConnectionRejection::InUse(hello.broker));
             }

@@ -309,7 +309,7 @@ impl FailureDetector {
         self.monitored.get(&broker)?.silence.as_ref()
     }
 
-    fn is_suspected(&self, broker: BrokerId) -> bool {
+    pub(super) fn is_suspected(&self, broker: BrokerId) -> bool {
         self.silent_ticks(broker) >= self.suspicion_ticks()
     }
 

@@ -45,7 +45,7 @@ impl Quorum {
 
     fn on_own_id_in_use(&self, by: BrokerId) {
         let me = self.context.me;
-        if self.record_duplicate(me, by) && !self.has_joined_cluster() {
+        if self.record_duplicate(me) && !self.has_joined_cluster() {
             self.stop_broker(&format!(
                 "broker ID {me} is in use by another process, which is connected to broker {by}. \
                  Give this process another node.id, or stop the other one if this is to replace it"
@@ -53,19 +53,16 @@ impl Quorum {
         }
     }
 
-    /// Records that `by` has refused a process because the ID of `broker` is in use. Returns true if
+    /// Records that a process was refused because the ID of `broker` is in use. Returns true if
     /// that has gone on for too long to be explained by a restart.
-    ///
-    /// Each refusing broker counts by itself. On an idle link, it begins to time the old process out
-    /// only when the new one first reaches it, which may be long after another broker did.
-    pub(crate) fn record_duplicate(&self, broker: BrokerId, by: BrokerId) -> bool {
+    pub(crate) fn record_duplicate(&self, broker: BrokerId) -> bool {
         let now = Instant::now();
         let mut duplicates = self.duplicates.lock();
         let earlier = duplicates
-            .get(&(broker, by))
+            .get(&broker)
             .filter(|refusals| refusals.is_current());
         let first = earlier.map_or(now, |earlier| earlier.first);
-        duplicates.insert((broker, by), Refusals { first, latest: now });
+        duplicates.insert(broker, Refusals { first, latest: now });
         now - first >= TIMEOUTS_BEFORE_EXIT * self.peer_timeout
     }
 
@@ -75,11 +72,10 @@ impl Quorum {
         let is_lasting = |refusals: &Refusals| {
             refusals.is_current() && refusals.latest - refusals.first > self.peer_timeout
         };
-        let lasting = duplicates
+        duplicates
             .iter()
-            .filter(|(_, refusals)| is_lasting(refusals));
-        let mut brokers = Vec::from_iter(lasting.map(|((broker, _), _)| *broker));
-        brokers.dedup();
-        brokers
+            .filter(|(_, refusals)| is_lasting(refusals))
+            .map(|(broker, _)| *broker)
+            .collect()
     }
 }

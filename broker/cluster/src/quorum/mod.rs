@@ -46,7 +46,7 @@ pub struct Quorum {
     peer_timeout: Duration,
     /// Whether this process has registered, and so may have started its replicas.
     has_registered: AtomicBool,
-    duplicates: Mutex<BTreeMap<(BrokerId, BrokerId), duplicate_ids::Refusals>>,
+    duplicates: Mutex<BTreeMap<BrokerId, duplicate_ids::Refusals>>,
     /// On the active controller, the new replicas of voters that lost their disks, until the lost
     /// votes have been replaced.
     replacements: Mutex<BTreeMap<BrokerId, PeerId>>,

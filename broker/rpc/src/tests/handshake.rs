@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 use std::assert_matches;
+use std::time::Duration;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, DuplexStream, duplex};
 use tokio::net::TcpStream;
 
@@ -9,7 +10,7 @@ use super::cluster::*;
 use crate::handshake::{HandshakeError, accept, dial};
 use crate::hello::{DialTarget, Hello};
 use crate::mac::FrameMac;
-use crate::{BrokerId, Lane, PeerSettings, Secrets};
+use crate::{BrokerId, Lane, PeerSettings, Refusal, Secrets};
 
 fn hello(broker: BrokerId, target_broker: BrokerId) -> Hello {
     Hello {
@@ -109,6 +110,31 @@ async fn broker_id_in_use_is_rejected() {
         text,
         "rejected: broker ID 2 is in use by another connected process"
     );
+}
+
+#[tokio::test]
+async fn id_of_a_silent_process_does_not_count_as_a_duplicate() {
+    let one = Broker::start(settings(1)).await;
+    let secrets = secrets(&[1]);
+    let silent = dial_broker(&one, &secrets, &hello(2, 1)).await;
+    let _connection = silent.expect("the first process is accepted");
+
+    let successor = Hello {
+        instance: 78,
+        ..hello(2, 1)
+    };
+    let is_duplicate =
+        |error: &HandshakeError| matches!(error, HandshakeError::Rejected(Refusal::DuplicateId(_)));
+    let error = loop {
+        let error = dial_broker(&one, &secrets, &successor).await.err();
+        let error = error.expect("the first process has not timed out yet");
+        if !is_duplicate(&error) {
+            break error;
+        }
+        tokio::time::sleep(Duration::from_millis(200)).await;
+    };
+
+    assert!(error.to_string().ends_with("is not responding"), "{error}");
 }
 
 #[tokio::test]
