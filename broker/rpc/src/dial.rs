@@ -73,7 +73,7 @@ pub(super) async fn dial_loop(
             () = stop.cancelled() => return,
         };
         let has_failed = connected.is_none();
-        dialer.check_bulk_lane(has_failed);
+        dialer.check_lanes(has_failed);
 
         if let Some(connected) = connected {
             let since = Instant::now();
@@ -148,26 +148,26 @@ impl Dialer<'_> {
         .await
     }
 
-    /// Closes the urgent connection if the bulk lane keeps failing to connect. The other broker
-    /// would otherwise count this one as up, although no message of a partition reaches it.
-    fn check_bulk_lane(&self, has_failed: bool) {
-        if self.lane != Lane::Bulk {
-            return;
-        }
-
-        let is_urgent_connected = self.peer.queue(Lane::Urgent).instance().is_some();
-        let mut failing_since = self.peer.bulk_failing_since.lock();
-        if !has_failed || !is_urgent_connected {
+    /// Closes the other lane's connection if this lane keeps failing to connect.
+    ///
+    /// With only the urgent lane, the other broker would count this one as up, although no message
+    /// of a partition reaches it. With only the bulk lane, its replicas would keep following the
+    /// leaders here, although it tells clients that those partitions have no leader.
+    fn check_lanes(&self, has_failed: bool) {
+        let other = self.lane.other();
+        let is_other_connected = self.peer.queue(other).instance().is_some();
+        let mut failing_since = self.peer.failing_since[self.lane as usize].lock();
+        if !has_failed || !is_other_connected {
             *failing_since = None;
             return;
         }
 
         let since = *failing_since.get_or_insert_with(Instant::now);
-        if since.elapsed() >= self.context.settings.bulk_connect_timeout
+        if since.elapsed() >= self.context.settings.lane_connect_timeout
             && !injected::is_active(InjectedBug::BulkFailureIgnored)
         {
             *failing_since = None;
-            self.peer.bulk_failed.notify_waiters();
+            self.peer.other_lane_failed[other as usize].notify_waiters();
         }
     }
 

@@ -60,8 +60,9 @@
 //!   full or there is no connection. Raft retransmits.
 //! - A connection that accepts no data for `idle_timeout` is closed, and its queued frames are
 //!   dropped. A broker that answers no ping for that long is down.
-//! - A broker whose bulk lane cannot connect for `bulk_connect_timeout` closes its urgent
-//!   connection too, so the receiver sees it go down.
+//! - If one lane cannot connect for `lane_connect_timeout`, the other one is closed too. So the
+//!   receiver does not count a broker as up whose partitions' messages are lost, and does not
+//!   follow leaders on a broker that it counts as down.
 //! - Frames are accepted from at most one process per broker ID at a time.
 //! - There is **no confidentiality** without TLS: records can be read from the network.
 //!
@@ -174,6 +175,13 @@ pub enum Lane {
 
 impl Lane {
     const ALL: [Lane; 2] = [Lane::Urgent, Lane::Bulk];
+
+    fn other(self) -> Lane {
+        match self {
+            Lane::Urgent => Lane::Bulk,
+            Lane::Bulk => Lane::Urgent,
+        }
+    }
 
     fn code(self) -> u8 {
         match self {
@@ -404,7 +412,7 @@ impl Peers {
     pub fn is_bulk_lane_broken(&self, broker: BrokerId) -> bool {
         self.context
             .peer(broker)
-            .and_then(|peer| *peer.bulk_failing_since.lock())
+            .and_then(|peer| *peer.failing_since[Lane::Bulk as usize].lock())
             .is_some_and(|since| since.elapsed() >= self.context.settings.idle_timeout)
     }
 

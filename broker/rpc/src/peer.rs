@@ -79,10 +79,10 @@ pub(super) struct Peer {
     pub(super) redial: [Notify; 2],
     /// Asks the reader of the inbound urgent connection to close it, unless frames are waiting.
     pub(super) timeout_due: Notify,
-    /// Closes the outbound urgent connection, because the bulk lane cannot connect.
-    pub(super) bulk_failed: Notify,
-    /// Since when the bulk lane has failed to connect although the urgent lane is connected.
-    pub(super) bulk_failing_since: Mutex<Option<Instant>>,
+    /// Closes a lane's outbound connection, because the other lane cannot connect.
+    pub(super) other_lane_failed: [Notify; 2],
+    /// Since when each lane has failed to connect although the other one is connected.
+    pub(super) failing_since: [Mutex<Option<Instant>>; 2],
     /// Whether every address refused the last attempt to open the urgent connection.
     pub(super) refuses_connections: AtomicBool,
     inbound: Mutex<[Option<InboundConnection>; 2]>,
@@ -112,8 +112,8 @@ impl Peer {
             dial_locks: Default::default(),
             redial: Default::default(),
             timeout_due: Notify::new(),
-            bulk_failed: Notify::new(),
-            bulk_failing_since: Mutex::default(),
+            other_lane_failed: Default::default(),
+            failing_since: Default::default(),
             refuses_connections: AtomicBool::new(false),
             inbound: Mutex::default(),
             reported_up: Mutex::default(),

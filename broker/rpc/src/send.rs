@@ -30,8 +30,8 @@ pub(super) enum CloseReason {
     UnexpectedData,
     #[error("the peer accepted no data for {0:?}")]
     Stalled(Duration),
-    #[error("the bulk lane cannot connect")]
-    BulkFailed,
+    #[error("the other lane cannot connect")]
+    OtherLaneFailed,
     #[error("{0}")]
     Io(#[from] io::Error),
     #[error("closed by this broker")]
@@ -113,7 +113,7 @@ pub(super) async fn send(
     let mut unexpected = [0; 1];
     tokio::select! {
         () = stop.cancelled() => CloseReason::Stopped,
-        () = peer.bulk_failed.notified(), if lane == Lane::Urgent => CloseReason::BulkFailed,
+        () = peer.other_lane_failed[lane as usize].notified() => CloseReason::OtherLaneFailed,
         read = from.read(&mut unexpected) => match read {
             Ok(0) => CloseReason::ClosedByPeer,
             Ok(_) => CloseReason::UnexpectedData,

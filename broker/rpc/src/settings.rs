@@ -51,8 +51,8 @@ pub struct PeerSettings {
     /// A connection with no progress for this long is considered dead. Also the timeout for
     /// connecting and for the handshake.
     pub idle_timeout: Duration,
-    /// If the bulk lane cannot connect for this long, the urgent connection is closed too.
-    pub bulk_connect_timeout: Duration,
+    /// If one lane cannot connect for this long, the connection of the other one is closed too.
+    pub lane_connect_timeout: Duration,
     /// Larger frames are neither sent nor accepted.
     pub max_frame_bytes: usize,
     /// Send queue capacity per broker for the urgent and bulk lanes. Frames are dropped when a
@@ -70,7 +70,7 @@ impl PeerSettings {
             advertised_address: None,
             keepalive_interval: Duration::from_millis(100),
             idle_timeout: Duration::from_secs(2),
-            bulk_connect_timeout: Duration::from_secs(30),
+            lane_connect_timeout: Duration::from_secs(30),
             max_frame_bytes: 24 << 20,
             queue_bytes: [16 << 20, 64 << 20],
         }

@@ -164,7 +164,7 @@ pub fn settings(id: BrokerId) -> PeerSettings {
     PeerSettings {
         idle_timeout: Duration::from_secs(20),
         // The brokers that tests play by hand accept only one lane.
-        bulk_connect_timeout: Duration::MAX,
+        lane_connect_timeout: Duration::MAX,
         ..PeerSettings::new(id, CLUSTER, secrets(&[1]))
     }
 }

@@ -32,8 +32,8 @@ fn hello(broker: BrokerId) -> Hello {
     }
 }
 
-/// Makes `one` dial the broker of `hello`, and returns the urgent connection.
-async fn accept_urgent(one: &Broker, hello: &Hello) -> FrameReader<TcpStream> {
+/// Makes `one` dial the broker of `hello`, and returns the connection of `lane`.
+async fn accept_lane(one: &Broker, hello: &Hello, lane: Lane) -> FrameReader<TcpStream> {
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
     let at = address(listener.local_addr().expect("it is bound"));
     one.peers.set_addresses_of(hello.broker, vec![at]);
@@ -42,7 +42,7 @@ async fn accept_urgent(one: &Broker, hello: &Hello) -> FrameReader<TcpStream> {
         let accepted = within("broker 1 dials", listener.accept()).await;
         let (mut stream, _) = accepted.expect("a connection");
         if let Ok(dialer) = accept(&mut stream, None, &secrets).await
-            && dialer.hello.target.map(|target| target.lane) == Some(Lane::Urgent)
+            && dialer.hello.target.map(|target| target.lane) == Some(lane)
             && let Ok(frame_mac) = dialer.accept(&mut stream, hello).await
         {
             return FrameReader::new(stream, frame_mac, 1 << 20);
@@ -74,7 +74,7 @@ fn encode(frame: &OutgoingFrame, frame_mac: &mut FrameMac) -> Vec<u8> {
 
 /// Connects a broker that answers pings and sends none. Returns the bodies that it receives.
 async fn passive_broker(one: &Broker, broker: BrokerId) -> Arc<Mutex<Vec<Bytes>>> {
-    let mut reader = accept_urgent(one, &hello(broker)).await;
+    let mut reader = accept_lane(one, &hello(broker), Lane::Urgent).await;
     let (mut to_one, mut frame_mac) = dial_urgent(one, broker).await;
     let received = Arc::new(Mutex::new(Vec::new()));
     let bodies = received.clone();
@@ -92,16 +92,19 @@ async fn passive_broker(one: &Broker, broker: BrokerId) -> Arc<Mutex<Vec<Bytes>>
 }
 
 #[tokio::test]
-async fn urgent_connection_is_closed_if_the_bulk_lane_cannot_connect() {
-    let one = Broker::start(PeerSettings {
-        bulk_connect_timeout: Duration::from_millis(100),
-        ..settings(1)
-    })
-    .await;
-    // The listener is closed once it has accepted the urgent connection.
-    let mut reader = accept_urgent(&one, &hello(2)).await;
-    let closed = async { while let Ok(Some(_)) = reader.next(|| {}).await {} };
-    within("broker 1 closes the urgent connection", closed).await;
+async fn connection_is_closed_if_the_other_lane_cannot_connect() {
+    for lane in Lane::ALL {
+        let one = Broker::start(PeerSettings {
+            lane_connect_timeout: Duration::from_millis(100),
+            ..settings(1)
+        })
+        .await;
+
+        // The listener is closed once it has accepted this lane's connection.
+        let mut reader = accept_lane(&one, &hello(2), lane).await;
+        let closed = async { while let Ok(Some(_)) = reader.next(|| {}).await {} };
+        within("broker 1 closes the connection", closed).await;
+    }
 }
 
 #[tokio::test]
@@ -137,7 +140,7 @@ async fn only_six_neighbors_are_pinged_regularly_but_all_get_a_new_payload() {
 #[tokio::test]
 async fn broker_is_pinged_before_it_connects_back() {
     let one = Broker::start(settings(1)).await;
-    let mut reader = accept_urgent(&one, &hello(2)).await;
+    let mut reader = accept_lane(&one, &hello(2), Lane::Urgent).await;
     let mut kinds = Vec::new();
     for _ in 0..3 {
         let frame = within("a frame arrives", reader.next(|| {})).await;
@@ -153,7 +156,7 @@ async fn silent_broker_times_out() {
         ..settings(1)
     })
     .await;
-    let _from_one = accept_urgent(&one, &hello(2)).await;
+    let _from_one = accept_lane(&one, &hello(2), Lane::Urgent).await;
     let _to_one = dial_urgent(&one, 2).await;
     one.until_recorded("broker 2 comes up and goes down", |recorder| {
         recorder.ups_and_downs() == [Event::Up(2, Bytes::new()), Event::Down(2)]
@@ -169,7 +172,7 @@ async fn broker_that_cannot_be_dialed_goes_down_although_its_frames_arrive() {
         ..settings(1)
     })
     .await;
-    let from_one = accept_urgent(&one, &hello(2)).await;
+    let from_one = accept_lane(&one, &hello(2), Lane::Urgent).await;
     let (mut to_one, mut frame_mac) = dial_urgent(&one, 2).await;
     one.until_recorded("broker 2 comes up", |recorder| {
         !recorder.ups_and_downs().is_empty()
