@@ -33,6 +33,7 @@ use table::{Api, Notation};
 const APIS: &str = "schema/kafka-4.4.txt";
 const EXTENSIONS: &str = "schema/extensions.txt";
 const GROUP_RECORDS: &str = "schema/group-records-4.4.txt";
+const GROUP_RECORD_EXTENSIONS: &str = "schema/group-record-extensions.txt";
 const TRANSACTION_RECORDS: &str = "schema/transaction-records-4.3.txt";
 
 fn main() {
@@ -43,7 +44,8 @@ fn main() {
     write("api_keys.rs", api_keys::generate(&apis));
     write("checker.rs", checker::generate(&apis, &checker::APIS));
     write("messages.rs", messages::generate(&apis));
-    let records = read(GROUP_RECORDS, &table::RECORDS);
+    let mut records = read(GROUP_RECORDS, &table::RECORDS);
+    records.extend(read(GROUP_RECORD_EXTENSIONS, &table::RECORDS));
     write(
         "group_records_checker.rs",
         checker::generate(&records, &checker::GROUP_RECORDS),

@@ -45,6 +45,11 @@ pub fn run(
             continue;
         }
 
+        // A kept topic that cannot be moved is removed once it is all that a drain has left.
+        if model.partitions[partition].topic.is_kept() {
+            continue;
+        }
+
         let blocker = blocked.entry(id).or_default();
         // The replicas of a blocked reassignment are counted below.
         let group = model.partitions[partition].current().group;

@@ -108,12 +108,13 @@ impl WideTopic {
 impl<'a> Model<'a> {
     pub fn new(input: &PlannerInput<'a>) -> Model<'a> {
         let image = input.image;
+        let topic_count = image.topics.len() + image.topics.kept_count();
         let mut model = Model {
             nodes: Vec::new(),
             partitions: PartitionList::with_capacity(image.usage.partitions()),
-            topic_count: image.topics.len(),
+            topic_count,
             wide_topics: BTreeMap::new(),
-            preferred_racks: Vec::with_capacity(image.topics.len()),
+            preferred_racks: Vec::with_capacity(topic_count),
             tolerance_percent: input.tolerance_percent,
             moved: BTreeMap::new(),
             cancelled: Vec::new(),
@@ -131,7 +132,7 @@ impl<'a> Model<'a> {
             positions.insert(broker.id, model.add_node(input, broker.id, rack));
         }
 
-        for (topic_number, topic) in image.topics.values().enumerate() {
+        for (topic_number, topic) in image.topics.stored().enumerate() {
             let preferred_racks = preferred_leader_racks(&topic.configs)
                 .filter_map(|name| racks.get(&Some(name)).copied())
                 .collect();
@@ -151,6 +152,7 @@ impl<'a> Model<'a> {
                 let limit = match () {
                     () if !partition.can_be_reassigned() => Mobility::Offline,
                     () if topic.is_pinned || partition.is_reassigning() => Mobility::EvacuationOnly,
+                    () if topic.is_kept() => Mobility::EvacuationOnly,
                     () => Mobility::Free,
                 };
                 model.add_partition(PartitionModel {
@@ -279,7 +281,9 @@ impl<'a> Model<'a> {
                 _ => 0,
             },
             capacity_bytes: 0,
-            max_replicas: (input.max_replicas)(id),
+            // The replicas of kept topics give way to those that are moved here.
+            max_replicas: (input.max_replicas)(id)
+                .saturating_add(input.image.usage.kept_replicas(id)),
         });
         self.nodes.len() - 1
     }

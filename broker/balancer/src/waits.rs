@@ -49,7 +49,7 @@ pub(crate) fn blocked_reassignments(
     model
         .partitions
         .iter()
-        .filter(|partition| partition.current().is_reassigning())
+        .filter(|partition| partition.current().is_reassigning() && !partition.topic.is_kept())
         .filter_map(|partition| Some((partition.current().group, explain(partition)?)))
         .collect()
 }

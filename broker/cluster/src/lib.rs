@@ -21,7 +21,8 @@
 //! 9. [`impact`] reports the cluster's health and which brokers can be restarted safely.
 //! 10. `cluster` has [`Cluster`], the handle to all of the above.
 //! 11. [`reconcile`] creates and deletes local replicas to match the metadata.
-//! 12. `log_ranges` and `next_records` ask the leaders of partitions for offsets and timestamps.
+//! 12. `kept_topics` measures and removes the deleted topics that are kept. `log_ranges` and
+//!     `next_records` ask the leaders of partitions for offsets and timestamps.
 //! 13. `slot` lets the connections and the engine call back into the parts. `dispatcher` routes
 //!     incoming messages, and `transport` outgoing raft messages.
 //!
@@ -43,6 +44,7 @@ mod effective_config;
 mod history;
 pub mod impact;
 mod isr;
+mod kept_topics;
 pub mod leadership;
 mod log_ranges;
 mod members;

@@ -24,6 +24,7 @@ pub(crate) fn image_with_groups(groups: Range<u64>, replicas: &[BrokerId]) -> Me
         partitions: groups.map(partition).collect(),
         is_pinned: false,
         remote: None,
+        deletion: None,
         configs: Default::default(),
     })
 }

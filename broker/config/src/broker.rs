@@ -225,6 +225,7 @@ broker_config! {
     max_open_files: i32 = "millrace.max.open.files";
     sealed_run_bytes: u64 = "millrace.sealed.run.bytes";
     erase_delay_ms: i64 = "millrace.erase.delay.ms";
+    deleted_topic_retention_ms: i64 = "millrace.deleted.topic.retention.ms";
     scrub_interval_ms: i64 = "millrace.scrub.interval.ms";
     metadata_max_bytes: i64 = "millrace.metadata.max.bytes";
     max_replicas_per_broker: i32 = "millrace.max.replicas.per.broker";
@@ -391,6 +392,16 @@ impl BrokerConfig {
     /// Returns true if the file, the environment or `--override` sets `name`.
     pub fn is_explicit(&self, name: &str) -> bool {
         self.layers.static_values.contains_key(name)
+    }
+
+    /// Returns how long a deleted topic is kept. That time counts toward a deadline for erasure that
+    /// the user has chosen, whose second third passes before the erasure begins.
+    pub fn kept_topic_lifetime_ms(&self) -> i64 {
+        if self.is_explicit("millrace.erase.delay.ms") {
+            self.deleted_topic_retention_ms.min(self.erase_delay_ms / 3)
+        } else {
+            self.deleted_topic_retention_ms
+        }
     }
 
     /// Returns the configuration of a topic without overrides.

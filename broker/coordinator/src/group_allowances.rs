@@ -92,6 +92,30 @@ impl GroupCoordinators {
         is_admitted.ok_or(ErrorCode::GroupMaxSizeReached)
     }
 
+    /// Removes saved offsets until they fit into what the committed ones leave of their memory. No
+    /// commit is ever refused for a save. The principal with the most saves loses its oldest.
+    pub(crate) fn limit_saves(&self) {
+        let saves = self.measure(|groups, usage| usage.extend(groups.saves().usage().iter()));
+        let Some((principal, _)) = saves.iter().max_by_key(|(_, bytes)| *bytes) else {
+            return;
+        };
+
+        let room = self
+            .budgets
+            .offsets
+            .limit_bytes()
+            .saturating_sub(self.offset_bytes());
+        let mut excess = saves.total().saturating_sub(room);
+        for coordinator in self.ready() {
+            if excess == 0 {
+                return;
+            }
+            let (freed, _) = coordinator
+                .submit(|groups, _, effects| groups.shed_saves(effects, principal, excess));
+            excess = excess.saturating_sub(freed);
+        }
+    }
+
     fn offset_usage(&self) -> Holdings {
         self.measure(GroupStateMachine::measure_offsets)
     }

@@ -130,9 +130,18 @@ impl GroupCoordinators {
             .slots
             .get(partition, &|| self.new_state_machine())
             .await?;
-        let catalog = self.catalog();
-        coordinator.update(|state_machine| state_machine.set_catalog(&catalog));
+        self.update_catalog(&coordinator);
         Ok(coordinator)
+    }
+
+    /// Gives a coordinator the latest catalog. Its offsets follow their topics in the same step, before
+    /// a commit for a new topic can overwrite those of a deleted one.
+    fn update_catalog(&self, coordinator: &GroupCoordinator) {
+        let catalog = self.catalog();
+        let ((), _) = coordinator.submit(|state_machine, now, effects| {
+            state_machine.set_catalog(&catalog);
+            state_machine.follow_topics(now, effects);
+        });
     }
 
     /// Returns the coordinators of all partitions that this broker leads.
@@ -187,6 +196,8 @@ impl GroupCoordinators {
                 _ = poll.tick() => {
                     self.slots.refresh_leadership(&|| self.new_state_machine());
                     self.set_settings();
+                    self.ready().iter().for_each(|coordinator| self.update_catalog(coordinator));
+                    self.limit_saves();
                     let version = self.replicas.hosted().version;
                     if std::mem::replace(&mut topics_version, version) != version {
                         self.handle_deleted_topics(&mut topics);
@@ -233,14 +244,14 @@ impl GroupCoordinators {
     }
 
     /// Deletes the committed offsets of deleted topics, so that a topic recreated under the same
-    /// name starts without offsets.
+    /// name starts without offsets. Those of a kept topic are saved instead.
     fn handle_deleted_topics(&self, previous: &mut HashMap<Arc<str>, Uuid>) {
         let hosting = self.replicas.hosted();
         let exists = |name: &Arc<str>, id: &Uuid| {
             let topic = hosting.topic(name);
             topic.is_some_and(|topic| topic.topic.id == *id)
         };
-        let deleted: Vec<(Arc<str>, Uuid)> = previous
+        let mut deleted: Vec<(Arc<str>, Uuid)> = previous
             .iter()
             .filter(|(name, id)| !exists(name, id))
             .map(|(name, id)| (name.clone(), *id))
@@ -253,6 +264,8 @@ impl GroupCoordinators {
             .iter()
             .map(|(name, topic)| (name.clone(), topic.topic.id))
             .collect();
+
+        deleted.retain(|(_, id)| hosting.stored_topic(id).is_none());
         if !deleted.is_empty() {
             self.for_each(|state_machine, _, effects| {
                 state_machine.delete_topic_offsets(effects, &deleted)

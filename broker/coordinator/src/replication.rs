@@ -167,6 +167,7 @@ mod tests {
             configs: BTreeMap::new(),
             is_pinned: true,
             remote: None,
+            deletion: None,
         });
         let broker = |(id, rack): &(BrokerId, &str)| {
             let broker = Broker {

@@ -31,6 +31,10 @@ pub struct TopicCatalog {
     pub version: u64,
     by_name: RedBlackTreeMapSync<Name, Arc<TopicInfo>>,
     by_id: HashTrieMapSync<Uuid, Arc<TopicInfo>>,
+    /// The deleted topics that are kept, with the metadata version that preceded each deletion.
+    kept: HashTrieMapSync<Uuid, u64>,
+    /// Changes whenever a topic has lost its name, or a kept topic has come back or is gone.
+    pub(crate) names_version: u64,
     pub(crate) losses: Losses,
 }
 
@@ -49,6 +53,12 @@ impl TopicCatalog {
         image.topics.values().for_each(|topic| losses.insert(topic));
         TopicCatalog {
             version: image.version.0,
+            kept: image
+                .topics
+                .kept()
+                .map(|(topic, deletion)| (topic.id, deletion.version))
+                .collect(),
+            names_version: image.version.0,
             losses,
             ..image
                 .topics
@@ -78,8 +88,15 @@ impl TopicCatalog {
             return Some(TopicCatalog::from_image(image));
         };
 
+        let is_renamed = |id: &Uuid| {
+            let old = before.stored_topic(id).map(|topic| identity(topic));
+            let new = image.stored_topic(id).map(|topic| identity(topic));
+            old != new && (old.is_some() || image.topic_by_id(id).is_none())
+        };
+        let has_renames = changed.iter().any(is_renamed);
         changed.retain(
             |id| match before.topic_by_id(id).zip(image.topic_by_id(id)) {
+                _ if is_renamed(id) => true,
                 Some((old, new)) => new.partitions.changed_since(&old.partitions).any(|index| {
                     let new = &new.partitions[index];
                     old.partitions.get(index).is_none_or(|old| {
@@ -87,7 +104,7 @@ impl TopicCatalog {
                             || old.unclean_elections != new.unclean_elections
                     })
                 }),
-                None => true,
+                None => image.topic_by_id(id).is_some(),
             },
         );
         if changed.is_empty() && before.acls.is_same(&image.acls) {
@@ -103,9 +120,19 @@ impl TopicCatalog {
             catalog.by_name.remove_mut(&old.name);
             catalog.losses.remove(&old.name);
         }
-        for topic in changed.iter().filter_map(|id| image.topic_by_id(id)) {
-            catalog.insert(topic_info(image, topic));
-            catalog.losses.insert(topic);
+        for id in &changed {
+            catalog.kept.remove_mut(id);
+        }
+        for topic in changed.iter().filter_map(|id| image.stored_topic(id)) {
+            if let Some(deletion) = &topic.deletion {
+                catalog.kept.insert_mut(topic.id, deletion.version);
+            } else {
+                catalog.insert(topic_info(image, topic));
+                catalog.losses.insert(topic);
+            }
+        }
+        if has_renames {
+            catalog.names_version = catalog.version;
         }
         Some(catalog)
     }
@@ -122,6 +149,20 @@ impl TopicCatalog {
 
     pub fn topic_by_id(&self, id: &Uuid) -> Option<&Arc<TopicInfo>> {
         self.by_id.get(id)
+    }
+
+    /// Returns the metadata version that preceded a topic's deletion, if the topic is kept.
+    pub(crate) fn deletion_version(&self, id: &Uuid) -> Option<u64> {
+        self.kept.get(id).copied()
+    }
+
+    /// Returns whether offsets under this name and ID must move, because their topic is deleted but
+    /// kept, or has come back under another name.
+    pub(crate) fn has_moved(&self, name: &str, id: &Uuid) -> bool {
+        match self.topic_by_id(id) {
+            Some(topic) => *topic.name != *name,
+            None => self.kept.contains_key(id),
+        }
     }
 
     /// Hashes the metadata that affects the assignment: the ID, name, partitions and racks of every
@@ -151,6 +192,12 @@ impl TopicCatalog {
     pub fn topics(&self) -> impl Iterator<Item = &Arc<TopicInfo>> {
         self.by_name.values()
     }
+}
+
+/// Returns a topic's name, and the version of its deletion if it is kept.
+fn identity(topic: &metadata::Topic) -> (&str, Option<u64>) {
+    let deletion_version = topic.deletion.as_ref().map(|deletion| deletion.version);
+    (&topic.name, deletion_version)
 }
 
 fn topic_info(image: &MetadataImage, topic: &metadata::Topic) -> TopicInfo {

@@ -86,6 +86,12 @@ impl Effects {
             .push((ticket, DeferredResponse::Sync(response)));
     }
 
+    /// Returns whether the step has saved offsets, because it replaces or deletes them.
+    pub fn has_save(&self) -> bool {
+        let is_saved = |record| matches!(record, &GroupRecord::SavedOffset(_, Some(_)));
+        self.records.iter().any(is_saved)
+    }
+
     pub fn is_empty(&self) -> bool {
         self.records.is_empty() && self.responses.is_empty()
     }

@@ -23,6 +23,7 @@ pub mod offsets;
 pub mod pending;
 pub mod placement;
 pub mod rebalances;
+pub mod saves;
 pub mod settings;
 pub mod share;
 pub mod state_machine;

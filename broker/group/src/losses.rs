@@ -144,6 +144,7 @@ mod tests {
 
     fn commit(losses: &Losses, offset: i64, leader_epoch: i32, commit_ms: i64) -> CommittedOffset {
         let mut committed = CommittedOffset {
+            connection: None,
             offset,
             leader_epoch,
             metadata: "".into(),

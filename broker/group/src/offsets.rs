@@ -11,9 +11,10 @@ use millrace_wire::group_records::{
 use millrace_wire::messages::StrBytes;
 use millrace_wire::owner_tag;
 use std::collections::{BTreeMap, HashMap};
+use std::num::NonZeroU64;
 use uuid::Uuid;
 
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct CommittedOffset {
     pub offset: i64,
     /// The leader epoch of the last consumed record, or -1 if the client did not send it.
@@ -29,7 +30,12 @@ pub struct CommittedOffset {
     pub owner: Name,
     /// The term of the partition's latest unclean election that the offset accounts for, or 0.
     pub election_term: Term,
+    /// The connection on which a non-member committed the offset. It is not stored.
+    pub connection: Option<ConnectionId>,
 }
+
+/// Tells the connections of clients apart.
+pub type ConnectionId = NonZeroU64;
 
 pub type OffsetsByTopic = BTreeMap<Name, BTreeMap<i32, CommittedOffset>>;
 
@@ -231,6 +237,7 @@ impl CommittedOffset {
             topic_id: value.topic_id,
             owner: owner_tag::read(&value.unknown_tagged_fields),
             election_term: Term(tagged_number(ELECTION_TERM_TAG).map_or(0, u64::from_be_bytes)),
+            connection: None,
         }
     }
 }
@@ -261,6 +268,7 @@ mod tests {
             topic_id: Uuid::from_u128(1),
             owner: Name::default(),
             election_term: Term(7),
+            connection: None,
         }
     }
 

@@ -77,6 +77,11 @@ impl PendingOffsets {
         self.by_group.contains_key(group)
     }
 
+    pub(crate) fn contains(&self, group: &str, topic: &Name, partition: i32) -> bool {
+        let partitions = self.by_group.get(group);
+        partitions.is_some_and(|partitions| partitions.contains_key(&(topic.clone(), partition)))
+    }
+
     /// Returns the partitions for which the group has pending offsets.
     pub fn partitions(&self, group: &str) -> BTreeSet<TopicPartition> {
         self.partitions_where(group, |_, _| true)

@@ -60,7 +60,7 @@ fn add_partitions(
     image: &MetadataImage,
     adoption: &Adoption,
 ) -> Result<ChangeKind, MetadataRejection> {
-    let topic = image.topic_by_id(&adoption.topic_id);
+    let topic = image.stored_topic(&adoption.topic_id);
     let known: Vec<RaftGroupId> = topic
         .into_iter()
         .flat_map(|topic| &topic.partitions)
@@ -113,6 +113,7 @@ fn add_partitions(
         }),
         None => ChangeKind::TopicCreated(TopicRecord {
             remote: None,
+            deletion: None,
             id,
             name: adoption.topic.clone(),
             partitions,

@@ -109,7 +109,8 @@ pub(super) fn decide_unregister(
     if !image.brokers.contains_key(&id) {
         return Err(MetadataRejection::UnknownBroker(id));
     }
-    match image.usage.replicas(id) {
+    // Kept topics give way.
+    match image.usage.live_replicas(id) {
         0 => Ok(ChangeKind::BrokerUnregistered(BrokerUnregistered {
             id,
             is_decommissioned: image.broker_state(id) == BrokerState::Draining,

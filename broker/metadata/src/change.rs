@@ -3,6 +3,7 @@
 
 use super::acls::{AclRecord, AclsChanged};
 pub use super::broker_state::BrokerStateRecord;
+use super::deleted::{Deletion, KeptTopicsMeasured, KeptTopicsRemoved, TopicUndeleted};
 use super::features::{HAS_TEST_LEVEL, LevelRange, MillraceVersion, TEST_LEVEL, TEST_LEVEL_TOPIC};
 use super::owners::OwnerRecord;
 use super::quotas::{EntityQuotas, QuotasChanged};
@@ -20,11 +21,14 @@ use std::collections::BTreeMap;
 pub struct MetadataChange {
     #[prost(
         oneof = "ChangeKind",
-        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29, 30, 31"
+        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29, 30, 31, 32, 33, 34"
     )]
     pub kind: Option<ChangeKind>,
     #[prost(message, optional, tag = "100")]
     pub requester: Option<Requester>,
+    /// The kept topics that are removed first, to make room for the change.
+    #[prost(message, optional, tag = "101")]
+    pub evicted: Option<KeptTopicsRemoved>,
 }
 
 #[derive(Clone, PartialEq, prost::Oneof)]
@@ -76,6 +80,12 @@ pub enum ChangeKind {
     PromotionChanged(PromotionRecord),
     #[prost(message, tag = "31")]
     DemotionsChanged(DemotionsChanged),
+    #[prost(message, tag = "32")]
+    TopicUndeleted(TopicUndeleted),
+    #[prost(message, tag = "33")]
+    KeptTopicsMeasured(KeptTopicsMeasured),
+    #[prost(message, tag = "34")]
+    KeptTopicsRemoved(KeptTopicsRemoved),
 }
 
 impl ChangeKind {
@@ -109,6 +119,9 @@ impl ChangeKind {
             ChangeKind::BrokerRegistered(_)
             | ChangeKind::TopicCreated(_)
             | ChangeKind::TopicDeleted(_)
+            | ChangeKind::TopicUndeleted(_)
+            | ChangeKind::KeptTopicsMeasured(_)
+            | ChangeKind::KeptTopicsRemoved(_)
             | ChangeKind::PartitionsAdded(_)
             | ChangeKind::ProducerIdsAllocated(_)
             | ChangeKind::ReplicasCreated(_)
@@ -245,6 +258,8 @@ pub struct TopicRecord {
     pub is_pinned: bool,
     #[prost(message, optional, boxed, tag = "6")]
     pub remote: Option<Box<RemoteTopic>>,
+    #[prost(message, optional, boxed, tag = "7")]
+    pub deletion: Option<Box<Deletion>>,
 }
 
 #[derive(Clone, PartialEq, prost::Message)]
@@ -320,6 +335,12 @@ pub struct TopicReplicas {
 pub struct TopicDeleted {
     #[prost(bytes = "vec", tag = "1")]
     pub id: Vec<u8>,
+    /// Present if the topic is kept.
+    #[prost(message, optional, tag = "2")]
+    pub deletion: Option<Deletion>,
+    /// The topic's objects in the bucket may be deleted without the usual delay.
+    #[prost(bool, tag = "3")]
+    pub is_purge: bool,
 }
 
 #[derive(Clone, PartialEq, prost::Message)]

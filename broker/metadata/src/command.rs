@@ -1,6 +1,7 @@
 //! Metadata commands, their outputs and their rejections.
 
 use super::acls::{Acl, AclFilter};
+use super::deleted::{KeptTopics, RemovalCause, SoftDeletion, TopicSize};
 use super::features::FeatureUpdate;
 use super::image::{Broker, ConfigResource, Partition, Topic};
 use super::quotas::QuotaAlteration;
@@ -52,7 +53,30 @@ pub enum MetadataCommand {
         updates: Vec<FeatureUpdate>,
     },
     CreateTopic(NewTopic),
+    /// Deletes a live topic without keeping it.
     DeleteTopic(Uuid),
+    SoftDeleteTopic(SoftDeletion),
+    /// Removes a topic together with its objects in the bucket. Rejected unless `is_kept` describes
+    /// it, so that a purge cannot hit a topic that has just been undeleted.
+    PurgeTopic {
+        id: Uuid,
+        is_kept: bool,
+    },
+    UndeleteTopic {
+        id: Uuid,
+        name: String,
+        /// The topic to delete in the same step, if it still has the name.
+        replaced: Option<SoftDeletion>,
+    },
+    /// Reports a broker's part of each kept topic's size, with the version of its deletion.
+    MeasureKeptTopics {
+        broker: BrokerId,
+        sizes: BTreeMap<Uuid, (u64, TopicSize)>,
+    },
+    RemoveKeptTopics {
+        topics: KeptTopics,
+        cause: RemovalCause,
+    },
     AddPartitions {
         id: Uuid,
         /// The new total number of partitions.

@@ -295,13 +295,25 @@ fn is_requested_deletion(command: &MetadataCommand) -> bool {
     let MetadataCommand::Requested(_, requested) = command else {
         return false;
     };
-    matches!(**requested, MetadataCommand::DeleteTopic(_))
+    matches!(
+        **requested,
+        MetadataCommand::DeleteTopic(_)
+            | MetadataCommand::SoftDeleteTopic(_)
+            | MetadataCommand::PurgeTopic { .. }
+            | MetadataCommand::UndeleteTopic {
+                replaced: Some(_),
+                ..
+            }
+    )
 }
 
 /// Returns whether the image already reflects the command.
 fn is_applied(image: &MetadataImage, command: &MetadataCommand) -> bool {
     match command {
-        MetadataCommand::DeleteTopic(id) => image.topic_by_id(id).is_none(),
+        MetadataCommand::DeleteTopic(id) | MetadataCommand::PurgeTopic { id, .. } => {
+            image.stored_topic(id).is_none()
+        }
+        MetadataCommand::SoftDeleteTopic(request) => image.topic_by_id(&request.id).is_none(),
         MetadataCommand::AddPartitions { id, total, .. } => {
             let topic = image.topic_by_id(id);
             topic.is_some_and(|topic| topic.partitions.len() == *total as usize)

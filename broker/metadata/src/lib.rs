@@ -17,6 +17,7 @@ pub mod chunked_vec;
 mod command;
 mod controller_settings;
 mod decide;
+pub mod deleted;
 pub mod features;
 mod handle;
 mod image;

@@ -3,7 +3,7 @@
 //! They are checked before a change is proposed and never when it is applied, so replicas with
 //! different settings still agree, and an image that is already too large still loads. A change
 //! that does not grow the image is always allowed. A tenant may only use its allowance of each
-//! limit.
+//! limit. Kept topics do not count, because they give way (see [`crate::deleted::eviction`]).
 //!
 //! A limit that is not configured follows from the memory that the nodes have registered, and not
 //! from that of the active controller, which may be a small dedicated one.
@@ -61,7 +61,7 @@ impl MetadataLimits {
     }
 
     /// Returns the limit on the image. Every node holds it, so the smallest node decides.
-    fn max_image_bytes(self, image: &MetadataImage) -> usize {
+    pub(crate) fn max_image_bytes(self, image: &MetadataImage) -> usize {
         self.image_bytes
             .unwrap_or_else(|| smallest_plan(image).max_metadata_bytes())
     }
@@ -84,7 +84,7 @@ impl MetadataLimits {
             return Err(command_too_large());
         }
         let (before, after) = bytes_before_and_after(image, change);
-        let total = (image.usage.bytes() + after).saturating_sub(before);
+        let total = (image.usage.live_bytes() + after).saturating_sub(before);
         let is_denial = |acl: &AclRecord| acl.permission == i32::from(Permission::Deny.code());
         let headroom = match change {
             ChangeKind::AclsChanged(acls) if acls.added.iter().all(is_denial) => {
@@ -101,7 +101,7 @@ impl MetadataLimits {
             )));
         }
         for (broker, added) in added_replicas(image, change) {
-            let total = image.usage.replicas(broker) + added;
+            let total = image.usage.live_replicas(broker) + added;
             let limit = self.max_replicas(image, broker);
             if total > limit {
                 return Err(MetadataRejection::LimitExceeded(format!(
@@ -145,12 +145,12 @@ impl MetadataLimits {
         };
 
         let held = next.owners.total(tenant);
-        if next.usage.bytes() > image.usage.bytes() {
+        if next.usage.live_bytes() > image.usage.live_bytes() {
             let unit = "bytes of metadata";
             let setting = "millrace.metadata.max.bytes";
             check(
                 held.bytes,
-                next.usage.bytes(),
+                next.usage.live_bytes(),
                 self.max_image_bytes(image),
                 unit,
                 setting,
@@ -159,7 +159,7 @@ impl MetadataLimits {
 
         for broker in added_replicas(image, record).into_keys() {
             let held = held.replicas(broker);
-            let total = next.usage.replicas(broker);
+            let total = next.usage.live_replicas(broker);
             let unit = format!("replicas on broker {broker}");
             let setting = "millrace.max.replicas.per.broker";
             check(
@@ -185,13 +185,13 @@ impl MetadataLimits {
         let no_tenant = Default::default();
         bytes.add(
             &no_tenant,
-            image.usage.bytes().saturating_sub(bytes.total()),
+            image.usage.live_bytes().saturating_sub(bytes.total()),
         );
         replicas.add(
             &no_tenant,
             image
                 .usage
-                .replicas(broker)
+                .live_replicas(broker)
                 .saturating_sub(replicas.total()),
         );
 
@@ -289,7 +289,7 @@ fn batches(topics: ReplicasByTopic) -> impl Iterator<Item = ReplicasByTopic> {
 }
 
 /// Returns the size of the part of the image that `change` affects, without and with the change.
-fn bytes_before_and_after(image: &MetadataImage, change: &ChangeKind) -> (usize, usize) {
+pub(crate) fn bytes_before_and_after(image: &MetadataImage, change: &ChangeKind) -> (usize, usize) {
     match change {
         ChangeKind::TopicCreated(topic) => (
             0,
@@ -318,13 +318,16 @@ fn config_bytes_before_and_after(image: &MetadataImage, record: &ConfigsChanged)
 }
 
 /// Returns the number of replicas that `change` adds to each broker.
-fn added_replicas(image: &MetadataImage, change: &ChangeKind) -> BTreeMap<BrokerId, usize> {
+pub(crate) fn added_replicas(
+    image: &MetadataImage,
+    change: &ChangeKind,
+) -> BTreeMap<BrokerId, usize> {
     let (partitions, existing): (&[PartitionRecord], &[BrokerId]) = match change {
         ChangeKind::TopicCreated(topic) => (&topic.partitions, &[]),
         ChangeKind::PartitionsAdded(added) => (&added.partitions, &[]),
         ChangeKind::PartitionReassigned(record) => {
             let id = Uuid::from_slice(&record.id).ok();
-            let topic = id.and_then(|id| image.topic_by_id(&id));
+            let topic = id.and_then(|id| image.stored_topic(&id));
             let current = topic.and_then(|topic| topic.partitions.get(record.partition as usize));
             let existing = current.map_or(&[][..], |current| &current.replicas);
             (record.assignment.as_slice(), existing)

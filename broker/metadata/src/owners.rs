@@ -9,6 +9,7 @@
 //! of the image, so a clone does not copy them.
 
 use crate::change::{ChangeKind, ConfigsChanged, MetadataChange};
+use crate::deleted::TopicUndeleted;
 use crate::image::decode_uuid;
 use crate::{
     BrokerId, ConfigResource, EntityQuotas, MetadataFault, MetadataImage, QuotaEntity, usage,
@@ -160,7 +161,12 @@ impl OwnedObject {
         };
         Ok(match change {
             ChangeKind::TopicCreated(record) => topic(decode_uuid(&record.id)?),
-            ChangeKind::TopicDeleted(record) => topic(decode_uuid(&record.id)?),
+            // A kept topic has no owner, because it gives way to every tenant.
+            ChangeKind::TopicDeleted(record)
+            | ChangeKind::TopicUndeleted(TopicUndeleted {
+                replaced: Some(record),
+                ..
+            }) => topic(decode_uuid(&record.id)?),
             ChangeKind::PartitionsAdded(record) => [OwnedObject::partitions(&record.id)?].into(),
             ChangeKind::PartitionReassigned(record) => {
                 [OwnedObject::partitions(&record.id)?].into()
@@ -199,6 +205,10 @@ impl MetadataImage {
                 "metadata entry {index} has a type that this release does not support"
             ))
         })?;
+        if let Some(evicted) = &change.evicted {
+            self.remove_kept_topics(index, evicted)?;
+        }
+
         // A move keeps the topic's bytes and thus its owner, so the other partitions cancel out.
         let moved = match kind {
             ChangeKind::PartitionReassigned(record) => Some(record.partition as usize),

@@ -150,7 +150,7 @@ fn include_one_of(
         // The replica goes from the fullest broker to the emptiest, counting this topic first.
         let load = |id: BrokerId| {
             let new = new_replicas.get(&id).copied().unwrap_or(0);
-            (new, image.usage.replicas(id))
+            (new, image.usage.live_replicas(id))
         };
         let from = replicas.iter_mut().max_by_key(|id| load(**id));
         let to = preferred.iter().copied().min_by_key(|id| load(*id));

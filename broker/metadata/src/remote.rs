@@ -48,6 +48,12 @@ pub struct DeletedRemoteTopic {
     /// The tenant that deleted the topic. Empty if there is none.
     #[prost(string, tag = "6")]
     pub tenant: String,
+    /// The time of the soft deletion, if the topic was kept. The delay counts from then.
+    #[prost(int64, optional, tag = "7")]
+    pub deleted_at_ms: Option<i64>,
+    /// A user has purged the topic, so the objects are deleted without the delay.
+    #[prost(bool, tag = "8")]
+    pub is_purged: bool,
 }
 
 /// The restore of a whole cluster into this one.
@@ -194,7 +200,7 @@ pub(crate) fn decide(
 ) -> Result<Option<ChangeKind>, MetadataRejection> {
     let topic = |id: &[u8]| {
         let id = Uuid::from_slice(id).ok();
-        id.and_then(|id| image.topic_by_id(&id))
+        id.and_then(|id| image.stored_topic(&id))
             .ok_or(MetadataRejection::UnknownTopic)
     };
     let state = &image.remote;
@@ -286,11 +292,18 @@ impl MetadataImage {
     }
 
     /// Records that the objects of a topic that is being deleted may be deleted too.
-    pub(crate) fn note_remote_deletion(&mut self, topic: &Topic, tenant: &str) {
+    pub(crate) fn note_remote_deletion(
+        &mut self,
+        topic: &Topic,
+        tenant: Option<&str>,
+        is_purged: bool,
+    ) {
         let Some(remote) = &topic.remote else {
             return;
         };
         let first = topic.partitions.first();
+        let deletion = topic.deletion.as_deref();
+        let tenant = tenant.or(deletion.map(|deletion| &*deletion.principal));
         Arc::make_mut(&mut self.remote)
             .deleted_topics
             .push(DeletedRemoteTopic {
@@ -299,7 +312,9 @@ impl MetadataImage {
                 partitions: topic.partitions.len() as u32,
                 replication_factor: first.map_or(1, |first| first.replication_factor() as u32),
                 configs: topic.restorable_configs(),
-                tenant: tenant.to_owned(),
+                tenant: tenant.unwrap_or_default().to_owned(),
+                deleted_at_ms: deletion.map(|deletion| deletion.deleted_at_ms),
+                is_purged,
             });
     }
 
@@ -313,7 +328,7 @@ impl MetadataImage {
         if !keeps_records {
             self.remote = Arc::default();
         }
-        for id in Vec::from_iter(self.topics.values().map(|topic| topic.id)) {
+        for id in Vec::from_iter(self.topics.stored().map(|topic| topic.id)) {
             self.change_topic(self.version, &id, |topic| {
                 topic.configs.remove(DELETE_ON_DISABLE_CONFIG);
                 topic.remote.take_if(|_| !keeps_records);

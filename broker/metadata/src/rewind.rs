@@ -95,7 +95,7 @@ impl MetadataImage {
         let skip_ids = |used| skip(used, index.0 * IDS_PER_INDEX, FALLBACK_SKIP * IDS_PER_INDEX);
         let known_term = self
             .topics
-            .values()
+            .stored()
             .flat_map(|topic| &topic.partitions)
             .filter_map(Partition::last_election)
             .map(|election| election.term)
@@ -114,6 +114,7 @@ impl MetadataImage {
         let replicas = self.brokers.values().map(|broker| broker.metadata_replica);
         self.fenced_replicas.extend(replicas);
         self.fenced_replicas.remove(&survivor);
+        self.rewind_kept_topics(mode == RewindMode::KeepRecords);
         self.rewind_remote(mode == RewindMode::KeepRecords);
 
         let mut next_group = self.next_group;

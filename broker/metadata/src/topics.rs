@@ -1,8 +1,12 @@
 //! The topics of an image, and the indexes over them.
 //!
+//! A [kept](crate::deleted) topic has no name in them. It is found by its ID or its raft groups, and
+//! listed only by `stored` and `kept`.
+//!
 //! All maps are persistent: a clone shares them, and a change copies only one path in each. The cost
 //! of applying a change therefore does not depend on the number of topics or partitions.
 
+use super::deleted::Deletion;
 use super::image::{Partition, Topic};
 use super::usage::ImageUsage;
 use millrace_common::ports::{Index, RaftGroupId};
@@ -19,6 +23,7 @@ const MAX_JOURNAL_ENTRIES: usize = 4096;
 pub struct Topics {
     by_name: RedBlackTreeMapSync<String, Arc<Topic>>,
     by_id: HashTrieMapSync<Uuid, Arc<Topic>>,
+    kept: RedBlackTreeMapSync<Uuid, Arc<Topic>>,
     /// Maps the first group ID of each range of consecutive IDs to its topic and partition index.
     /// Partitions that are created together have consecutive group IDs.
     by_group: RedBlackTreeMapSync<RaftGroupId, (Uuid, usize)>,
@@ -48,16 +53,31 @@ impl Topics {
         self.by_name.is_empty()
     }
 
-    /// Returns the topics in the order of their names.
+    /// Returns the live topics in the order of their names.
     pub fn values(&self) -> impl Iterator<Item = &Arc<Topic>> {
         self.by_name.values()
+    }
+
+    /// Returns all topics that have replicas: the live ones, and then the kept ones.
+    pub fn stored(&self) -> impl Iterator<Item = &Arc<Topic>> {
+        self.by_name.values().chain(self.kept.values())
+    }
+
+    pub fn kept(&self) -> impl Iterator<Item = (&Arc<Topic>, &Deletion)> {
+        self.kept
+            .values()
+            .filter_map(|topic| Some((topic, topic.deletion.as_deref()?)))
+    }
+
+    pub fn kept_count(&self) -> usize {
+        self.kept.size()
     }
 
     pub fn keys(&self) -> impl Iterator<Item = &String> {
         self.by_name.keys()
     }
 
-    pub fn by_id(&self, id: &Uuid) -> Option<&Arc<Topic>> {
+    pub(super) fn by_id(&self, id: &Uuid) -> Option<&Arc<Topic>> {
         self.by_id.get(id)
     }
 
@@ -95,31 +115,45 @@ impl Topics {
 
     /// Adds a topic or replaces it with a later state. `index` is the log index of the change.
     pub(super) fn insert(&mut self, index: Index, topic: Topic, usage: &mut ImageUsage) {
+        // A soft deletion or an undeletion moves the topic to other indexes and totals.
+        let is_kept = topic.is_kept();
+        if self
+            .by_id(&topic.id)
+            .is_some_and(|before| before.is_kept() != is_kept)
+        {
+            self.remove(index, &topic.id, usage);
+        }
+
         let before = self.by_id(&topic.id).cloned();
         let none = Default::default();
         let known = before.as_ref().map_or(&none, |before| &before.partitions);
         for at in topic.partitions.changed_since(known) {
             let partition = &topic.partitions[at];
             match known.get(at) {
-                Some(before) => self.remove_partition(before, usage),
+                Some(before) => self.remove_partition(before, is_kept, usage),
                 None if is_first_of_range(&topic, at) => {
                     self.by_group.insert_mut(partition.group, (topic.id, at));
                 }
                 None => {}
             }
-            usage.add_partition(partition);
+            usage.add_partition(partition, is_kept);
             if partition.is_reassigning() {
                 self.reassigning.insert_mut(partition.group);
             }
         }
         usage.resize_topic(before.as_deref(), Some(&topic));
+        self.record_change(index, topic.id);
+
+        let topic = Arc::new(topic);
+        self.by_id.insert_mut(topic.id, topic.clone());
+        if is_kept {
+            self.kept.insert_mut(topic.id, topic);
+            return;
+        }
         if before.is_none() && topic.name.contains(['.', '_']) {
             self.by_collision_key
                 .insert_mut(collision_key(&topic.name), topic.id);
         }
-        self.record_change(index, topic.id);
-        let topic = Arc::new(topic);
-        self.by_id.insert_mut(topic.id, topic.clone());
         self.by_name.insert_mut(topic.name.clone(), topic);
     }
 
@@ -131,16 +165,20 @@ impl Topics {
     ) -> Option<Arc<Topic>> {
         let topic = self.by_id(id)?.clone();
         for (at, partition) in topic.partitions.iter().enumerate() {
-            self.remove_partition(partition, usage);
+            self.remove_partition(partition, topic.is_kept(), usage);
             if is_first_of_range(&topic, at) {
                 self.by_group.remove_mut(&partition.group);
             }
         }
         usage.resize_topic(Some(&topic), None);
-        self.by_collision_key
-            .remove_mut(&collision_key(&topic.name));
         self.by_id.remove_mut(id);
-        self.by_name.remove_mut(&topic.name);
+        if topic.is_kept() {
+            self.kept.remove_mut(id);
+        } else {
+            self.by_collision_key
+                .remove_mut(&collision_key(&topic.name));
+            self.by_name.remove_mut(&topic.name);
+        }
         self.record_change(index, *id);
         Some(topic)
     }
@@ -151,8 +189,8 @@ impl Topics {
         self.journal_start = version;
     }
 
-    fn remove_partition(&mut self, partition: &Partition, usage: &mut ImageUsage) {
-        usage.remove_partition(partition);
+    fn remove_partition(&mut self, partition: &Partition, is_kept: bool, usage: &mut ImageUsage) {
+        usage.remove_partition(partition, is_kept);
         if partition.is_reassigning() {
             self.reassigning.remove_mut(&partition.group);
         }

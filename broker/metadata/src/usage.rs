@@ -21,12 +21,39 @@ const ACCESS_RECORD_BYTES: usize = 640;
 /// The largest compiled regular expression in a client metrics subscription.
 const PATTERN_BYTES: usize = 1 << 20;
 
-/// Running totals, which the image updates with each change.
+/// Running totals, which the image updates with each change. They include the kept topics, unless a
+/// method's name says `live`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ImageUsage {
     bytes: usize,
+    kept_bytes: usize,
     partitions: usize,
-    replicas: BTreeMap<BrokerId, usize>,
+    replicas: ReplicaCounts,
+    kept_replicas: ReplicaCounts,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+struct ReplicaCounts(BTreeMap<BrokerId, usize>);
+
+impl ReplicaCounts {
+    fn get(&self, broker: BrokerId) -> usize {
+        self.0.get(&broker).copied().unwrap_or(0)
+    }
+
+    fn add(&mut self, partition: &Partition) {
+        for broker in &partition.replicas {
+            *self.0.entry(*broker).or_default() += 1;
+        }
+    }
+
+    fn remove(&mut self, partition: &Partition) {
+        for broker in &partition.replicas {
+            match self.get(*broker) {
+                0 | 1 => self.0.remove(broker),
+                count => self.0.insert(*broker, count - 1),
+            };
+        }
+    }
 }
 
 impl ImageUsage {
@@ -35,13 +62,25 @@ impl ImageUsage {
         self.bytes
     }
 
+    pub fn live_bytes(&self) -> usize {
+        self.bytes - self.kept_bytes
+    }
+
     pub fn partitions(&self) -> usize {
         self.partitions
     }
 
     /// Returns the number of replicas that are assigned to `broker`.
     pub fn replicas(&self, broker: BrokerId) -> usize {
-        self.replicas.get(&broker).copied().unwrap_or(0)
+        self.replicas.get(broker)
+    }
+
+    pub fn live_replicas(&self, broker: BrokerId) -> usize {
+        self.replicas(broker) - self.kept_replicas(broker)
+    }
+
+    pub fn kept_replicas(&self, broker: BrokerId) -> usize {
+        self.kept_replicas.get(broker)
     }
 
     /// Records that a part of the image changed its size.
@@ -51,22 +90,25 @@ impl ImageUsage {
 
     pub(super) fn resize_topic(&mut self, before: Option<&Topic>, after: Option<&Topic>) {
         self.resize(before.map_or(0, bytes_of), after.map_or(0, bytes_of));
+
+        let kept_bytes =
+            |topic: Option<&Topic>| topic.filter(|topic| topic.is_kept()).map_or(0, bytes_of);
+        self.kept_bytes = self.kept_bytes + kept_bytes(after) - kept_bytes(before);
     }
 
-    pub(super) fn add_partition(&mut self, partition: &Partition) {
+    pub(super) fn add_partition(&mut self, partition: &Partition, is_kept: bool) {
         self.partitions += 1;
-        for broker in &partition.replicas {
-            *self.replicas.entry(*broker).or_default() += 1;
+        self.replicas.add(partition);
+        if is_kept {
+            self.kept_replicas.add(partition);
         }
     }
 
-    pub(super) fn remove_partition(&mut self, partition: &Partition) {
+    pub(super) fn remove_partition(&mut self, partition: &Partition, is_kept: bool) {
         self.partitions -= 1;
-        for broker in &partition.replicas {
-            match self.replicas(*broker) {
-                0 | 1 => self.replicas.remove(broker),
-                count => self.replicas.insert(*broker, count - 1),
-            };
+        self.replicas.remove(partition);
+        if is_kept {
+            self.kept_replicas.remove(partition);
         }
     }
 }

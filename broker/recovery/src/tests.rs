@@ -40,6 +40,7 @@ fn target() -> PartitionRef {
         configs: BTreeMap::new(),
         is_pinned: false,
         remote: None,
+        deletion: None,
     };
     PartitionRef {
         topic: Arc::new(topic),

@@ -8,8 +8,8 @@ use futures_util::TryStreamExt as _;
 use millrace_common::ports::{EntryId, Index, Term};
 use millrace_metadata::MetadataImage;
 use millrace_metadata::backup::{Backup, BackupHeader};
-use millrace_metadata::remote::RemoteChange;
-use millrace_process::clock::now_ms;
+use millrace_metadata::remote::{DeletedRemoteTopic, RemoteChange};
+use millrace_process::clock::{self, now_ms};
 use millrace_raft::RaftRole;
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -98,7 +98,7 @@ impl RemoteStorage {
             return Ok(());
         }
         let mut result = Ok(());
-        let topics = image.topics.values();
+        let topics = image.topics.stored();
         for topic in topics.filter(|topic| topic.is_tiered() && topic.restore().is_none()) {
             let Some(remote) = &topic.remote else {
                 continue;
@@ -145,8 +145,7 @@ impl RemoteStorage {
     }
 
     pub(crate) async fn purge_deleted_topics(self: Arc<Self>) {
-        // When this node first saw each deletion. The metadata has no clock, and a node that has
-        // restarted only waits longer.
+        // When this node first saw each deletion. A node that has restarted only waits longer.
         let mut seen_at: HashMap<String, Instant> = HashMap::new();
         loop {
             // In another store, a purge would succeed without deleting anything.
@@ -161,10 +160,10 @@ impl RemoteStorage {
                 )
             }));
             let mut problem = None;
-            for (directory, seen_at) in &seen_at {
+            for topic in &image.remote.deleted_topics {
                 if is_active
-                    && seen_at.elapsed() >= self.delete_delay()
-                    && let Err(error) = self.purge(directory).await
+                    && self.is_purge_due(topic, seen_at[&topic.directory])
+                    && let Err(error) = self.purge(&topic.directory).await
                 {
                     problem = self.report("cannot delete a deleted topic's objects", &error);
                 }
@@ -173,9 +172,17 @@ impl RemoteStorage {
         }
     }
 
+    /// The time for which a topic was kept counts toward the delay.
+    fn is_purge_due(&self, topic: &DeletedRemoteTopic, seen_at: Instant) -> bool {
+        let deleted_at_ms = topic.deleted_at_ms.filter(|_| clock::is_trusted());
+        let age_ms = deleted_at_ms.map_or(0, |at_ms| now_ms().saturating_sub(at_ms));
+        let age = Duration::from_millis(age_ms.try_into().unwrap_or(0));
+        topic.is_purged || age.max(seen_at.elapsed()) >= self.delete_delay()
+    }
+
     async fn purge(&self, directory: &str) -> Result<(), TaskError> {
         let image = self.metadata.image();
-        let mut restores = image.topics.values().filter_map(|topic| topic.restore());
+        let mut restores = image.topics.stored().filter_map(|topic| topic.restore());
         if restores.any(|restore| restore.source_directory == directory) {
             return Ok(());
         }

@@ -123,8 +123,7 @@ async fn disable_partitions(
 ) -> Vec<TieredPartition> {
     let mut partitions: Vec<_> = replicas
         .hosted()
-        .topics
-        .values()
+        .stored()
         .filter(|hosted| hosted.topic.is_tiering_disabled_with_deletion())
         .flat_map(|hosted| tiered_partitions(hosted))
         .collect();
@@ -156,7 +155,7 @@ impl TieredPartition {
         }
 
         let image = metadata.image();
-        let topic = image.topic_by_id(&self.topic.id);
+        let topic = image.stored_topic(&self.topic.id);
         if topic.is_some_and(|topic| topic.is_tiering_disabled_with_deletion()) {
             let term = self.handle.positions().term;
             let manifest = current_manifest(&image, &self.topic, self.index, &self.handle);

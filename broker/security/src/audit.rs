@@ -10,6 +10,7 @@
 
 use crate::{AccessRevoked, AuditedChange, ListenerSecurity, Principal};
 use millrace_metadata::acls::{Operation, ResourceType};
+use millrace_metadata::change::{ChangeKind, MetadataChange};
 use millrace_metadata::{CommittedChange, MetadataImage, Requester, Topic};
 use millrace_process::log_filter::AUDIT_TARGET;
 use millrace_process::log_limiter::LogLimiter;
@@ -250,6 +251,10 @@ impl Drop for AuditLog {
 /// Records a committed change of the metadata.
 pub fn audit_commit(committed: CommittedChange<'_>) {
     let entry = committed.change;
+    if !committed.is_replayed {
+        log_removals(entry, committed.image);
+    }
+
     if let (Some(requester), Some(record)) = (&entry.requester, &entry.kind) {
         for change in AuditedChange::of_record(record, committed.image) {
             change_line!(
@@ -262,6 +267,25 @@ pub fn audit_commit(committed: CommittedChange<'_>) {
                 "{CHANGE}"
             );
         }
+    }
+}
+
+/// Logs why kept topics can no longer be undeleted. No client has asked for that, so these lines
+/// belong to the broker's own log.
+fn log_removals(entry: &MetadataChange, image: &MetadataImage) {
+    let removed = match (&entry.kind, &entry.evicted) {
+        (Some(ChangeKind::KeptTopicsRemoved(removed)), _) | (_, Some(removed)) => removed,
+        _ => return,
+    };
+
+    let ids = removed.ids.iter().flat_map(|id| Uuid::from_slice(id));
+    for topic in ids.filter_map(|id| image.stored_topic(&id)) {
+        tracing::info!(
+            topic = topic.name,
+            id = millrace_wire::uuid::to_text(topic.id),
+            "a deleted topic is no longer kept, because {}",
+            removed.cause().reason()
+        );
     }
 }
 

@@ -74,6 +74,9 @@ impl ChangeList<'_> {
         match command {
             CreateTopic(new) => self.creation(&new.name, new.partitions as usize, &new.configs),
             DeleteTopic(id) => self.topic(id, "delete"),
+            SoftDeleteTopic(deletion) => self.topic(&deletion.id, "delete"),
+            PurgeTopic { id, .. } => self.topic(id, "purge"),
+            UndeleteTopic { id, name, .. } => self.topic(id, format!("undelete as {name}")),
             AddPartitions { id, total, .. } => {
                 self.topic(id, format!("grow to {total} partitions"))
             }
@@ -138,7 +141,14 @@ impl ChangeList<'_> {
             TopicCreated(topic) => {
                 self.creation(&topic.name, topic.partitions.len(), &topic.configs)
             }
+            TopicDeleted(topic) if topic.is_purge => self.topic(&uuid(&topic.id), "purge"),
             TopicDeleted(topic) => self.topic(&uuid(&topic.id), "delete"),
+            TopicUndeleted(topic) => {
+                if let Some(replaced) = &topic.replaced {
+                    self.topic(&uuid(&replaced.id), "delete");
+                }
+                self.topic(&uuid(&topic.id), format!("undelete as {}", topic.name));
+            }
             PartitionsAdded(added) => {
                 let id = uuid(&added.id);
                 let topic = self.image.topic_by_id(&id);
@@ -229,7 +239,7 @@ impl ChangeList<'_> {
     }
 
     fn topic(&mut self, id: &Uuid, description: impl Into<String>) {
-        let name = match self.image.topic_by_id(id) {
+        let name = match self.image.stored_topic(id) {
             Some(topic) => topic.name.clone(),
             None => millrace_wire::uuid::to_text(*id),
         };

@@ -120,6 +120,7 @@ impl TransactionStateMachine {
             next.last_abort = completed;
         }
         next.partitions.clear();
+        next.topic_ids.clear();
         if let Some(next_id) = next.next_id.take() {
             next.replace_producer_id(next_id);
         }

@@ -31,7 +31,9 @@ pub use marker::Marker;
 pub use owners::Usage;
 pub use recovery::{Outcome, TransactionSummary, UnmarkedTransaction};
 pub use state_machine::{Rejection, Step, TransactionStateMachine};
-pub use transaction::{Partitions, ProducerEpoch, Protocol, Transaction, TransactionState};
+pub use transaction::{
+    Partitions, ProducerEpoch, Protocol, TopicIds, Transaction, TransactionState,
+};
 
 /// A shared, cheaply cloned transactional ID or topic name.
 pub type Name = std::sync::Arc<str>;

@@ -12,10 +12,11 @@
 
 use crate::TransactionState::{Empty, Ongoing, PrepareAbort, PrepareCommit};
 use crate::{
-    Name, Partitions, ProducerEpoch, Protocol, Step, Transaction, TransactionState,
+    Name, Partitions, ProducerEpoch, Protocol, Step, TopicIds, Transaction, TransactionState,
     TransactionStateMachine,
 };
 use bytes::Buf as _;
+use millrace_wire::messages::Uuid;
 use serde::{Deserialize, Serialize};
 
 /// The part of a transactional ID's state that says how its producer's transactions have ended.
@@ -25,6 +26,7 @@ pub struct TransactionSummary {
     pub producer: ProducerEpoch,
     pub state: TransactionState,
     pub partitions: Partitions,
+    topic_ids: TopicIds,
     /// Whether the coordinator's log may have lost later records of this ID.
     pub is_stale: bool,
     protocol: Protocol,
@@ -105,6 +107,12 @@ pub enum Outcome {
 }
 
 impl TransactionSummary {
+    /// Returns the name under which the transaction lists a topic, which may have another by now.
+    pub fn name_of(&self, topic: &Uuid) -> Option<&str> {
+        let mut names = self.topic_ids.iter();
+        names.find_map(|(name, ids)| ids.contains(topic).then_some(&**name))
+    }
+
     /// Returns the marker that a transaction of this producer must get. A partition that was behind
     /// may hold an earlier transaction than the one that the coordinator knows.
     pub fn outcome(&self, open: &UnmarkedTransaction<'_>) -> Outcome {
@@ -199,6 +207,7 @@ impl TransactionStateMachine {
                 producer: transaction.producer,
                 state: transaction.state,
                 partitions: transaction.partitions.clone(),
+                topic_ids: transaction.topic_ids.clone(),
                 is_stale: self.is_stale(transaction),
                 protocol: transaction.protocol,
                 update_ms: transaction.update_ms,

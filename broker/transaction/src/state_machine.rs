@@ -1,6 +1,8 @@
 //! All transactional IDs of one `__transaction_state` partition.
 
-use crate::{Marker, Name, Partitions, ProducerEpoch, Transaction, TransactionState, Usage};
+use crate::{
+    Marker, Name, Partitions, ProducerEpoch, TopicIds, Transaction, TransactionState, Usage,
+};
 use millrace_wire::ErrorCode;
 use millrace_wire::messages::StrBytes;
 use millrace_wire::transaction_records::{TransactionLogKey, TransactionRecord};
@@ -17,6 +19,8 @@ pub struct Step {
     pub first_reusable_producer_id: i64,
     /// The principal that sent the request, if it becomes the owner of the transactional ID.
     pub new_owner: Option<Name>,
+    /// The IDs of the topics that the request names, as its sender knows them.
+    pub topic_ids: TopicIds,
     pub records: Vec<TransactionRecord>,
     /// The transactions that this step prepared, with the partitions that need their markers.
     pub prepared: Vec<(Name, Marker, Partitions)>,
@@ -121,10 +125,32 @@ impl TransactionStateMachine {
                 .or_default()
                 .extend(added);
         }
+        next.add_topic_ids(&step.topic_ids);
         if next != *current {
             self.write(step, id, Some(next));
         }
         Ok(())
+    }
+
+    /// Records the step's topic IDs in an ongoing transaction. That changes it only if a topic has
+    /// been replaced since the producer added it.
+    pub fn add_topic_ids(&mut self, step: &mut Step, id: &str) {
+        let Some(current) = self.current(id) else {
+            return;
+        };
+        let is_known = |(topic, ids)| {
+            let known = current.topic_ids.get(topic);
+            known.is_some_and(|known| known.is_superset(ids))
+        };
+        if step.topic_ids.iter().all(is_known) {
+            return;
+        }
+
+        let mut next = current.clone();
+        next.add_topic_ids(&step.topic_ids);
+        if next != *current {
+            self.write(step, id, Some(next));
+        }
     }
 
     /// Returns those of `partitions` that are not part of the producer's ongoing transaction.

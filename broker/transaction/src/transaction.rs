@@ -3,7 +3,7 @@
 use crate::Name;
 use crate::recovery::CompletedTransaction;
 use bytes::Bytes;
-use millrace_wire::messages::StrBytes;
+use millrace_wire::messages::{StrBytes, Uuid};
 use millrace_wire::owner_tag;
 use millrace_wire::transaction_records::TransactionLogValue;
 use millrace_wire::transaction_records::transaction_log_value::PartitionsSchema;
@@ -12,6 +12,14 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// Partition indexes by topic name.
 pub type Partitions = BTreeMap<Name, BTreeSet<i32>>;
+
+/// The IDs that the names of a transaction's topics have stood for. A name has several if its topic
+/// was replaced during the transaction. A deleted topic that is kept, or has come back under another
+/// name, still gets its markers by this ID.
+pub type TopicIds = BTreeMap<Name, BTreeSet<Uuid>>;
+
+/// The tagged field of a topic that stores its `topic_ids`, one after the other.
+const TOPIC_IDS_TAG: i32 = 10_008;
 
 /// The tagged field that stores `recoverable_epoch`. Kafka keeps that epoch only in memory, and its
 /// tools skip unknown tags.
@@ -122,6 +130,7 @@ pub struct Transaction {
     pub timeout_ms: i32,
     pub state: TransactionState,
     pub partitions: Partitions,
+    pub topic_ids: TopicIds,
     /// When the latest transaction began, or -1 in state `Empty`.
     pub start_ms: i64,
     pub(crate) update_ms: i64,
@@ -150,6 +159,7 @@ impl Transaction {
             timeout_ms,
             state: TransactionState::Empty,
             partitions: Partitions::new(),
+            topic_ids: TopicIds::new(),
             start_ms: -1,
             update_ms: -1,
             protocol: Protocol::V1,
@@ -182,11 +192,25 @@ impl Transaction {
         partitions.is_some_and(|partitions| partitions.contains(&partition))
     }
 
+    /// Adds the IDs of those topics that are part of the transaction.
+    pub(crate) fn add_topic_ids(&mut self, topic_ids: &TopicIds) {
+        for (topic, ids) in topic_ids {
+            if self.partitions.contains_key(topic) {
+                self.topic_ids.entry(topic.clone()).or_default().extend(ids);
+            }
+        }
+    }
+
     pub(crate) fn to_record(&self) -> TransactionLogValue {
         let topics = self.partitions.iter().map(|(topic, partitions)| {
-            PartitionsSchema::default()
+            let mut entry = PartitionsSchema::default()
                 .with_topic(StrBytes::from_string(topic.to_string()))
-                .with_partition_ids(partitions.iter().copied().collect())
+                .with_partition_ids(partitions.iter().copied().collect());
+            if let Some(ids) = self.topic_ids.get(topic) {
+                let bytes = ids.iter().flat_map(|id| id.into_bytes()).collect();
+                entry.unknown_tagged_fields.insert(TOPIC_IDS_TAG, bytes);
+            }
+            entry
         });
         let is_empty = self.state == TransactionState::Empty;
         let mut value = TransactionLogValue::default()
@@ -229,6 +253,15 @@ impl Transaction {
                 topic.partition_ids.iter().copied().collect(),
             )
         });
+        let topic_ids = value
+            .transaction_partitions
+            .iter()
+            .flatten()
+            .filter_map(|topic| {
+                let (ids, _) = topic.unknown_tagged_fields.get(&TOPIC_IDS_TAG)?.as_chunks();
+                let ids = ids.iter().copied().map(Uuid::from_bytes);
+                Some((Name::from(&*topic.topic), ids.collect()))
+            });
         let recoverable = value.unknown_tagged_fields.get(&RECOVERABLE_EPOCH_TAG);
         let tagged = |tag| value.unknown_tagged_fields.get(&tag);
         let metadata_version = tagged(METADATA_VERSION_TAG).and_then(|bytes| bytes.first_chunk());
@@ -247,6 +280,7 @@ impl Transaction {
             timeout_ms: value.transaction_timeout_ms,
             state: *TransactionState::ALL.get(usize::try_from(value.transaction_status).ok()?)?,
             partitions: topics.collect(),
+            topic_ids: topic_ids.collect(),
             start_ms: value.transaction_start_timestamp_ms,
             update_ms: value.transaction_last_update_timestamp_ms,
             protocol: Protocol::of(value.client_transaction_version, 2),

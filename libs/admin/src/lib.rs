@@ -12,6 +12,7 @@
 //! - [`acls`], [`users`] and [`transactions`] manage what their names say.
 //! - [`activity`] says what clients, topics and groups have been doing lately.
 //! - [`topics`] finds a topic, and [`reassignment`] moves replicas.
+//! - [`undo`] brings back deleted topics, and the offsets that a group had before a reset.
 //! - [`settings`] explains settings, and [`units`] converts values such as `7d`.
 //! - [`ignored_settings`] warns about settings that have no effect.
 //! - [`rest`] calls a schema registry or Kafka Connect, for [`registry`] and [`connectors`].
@@ -45,5 +46,6 @@ pub mod storage;
 pub mod text;
 pub mod topics;
 pub mod transactions;
+pub mod undo;
 pub mod units;
 pub mod users;

@@ -138,6 +138,6 @@ pub async fn commit(kafka: &Client, group: &str, offsets: &Offsets) -> Result<()
         .iter()
         .map(|(tp, &offset)| (tp.clone(), CommittedOffset::at(offset)));
     let committed = BTreeMap::from_iter(committed);
-    let results = kafka.alter_group_offsets(group, &committed).await?;
+    let results = kafka.reset_group_offsets(group, &committed).await?;
     results.into_values().collect()
 }

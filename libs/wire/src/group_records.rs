@@ -4,7 +4,8 @@
 //! A key starts with a two-byte record type and a value with a two-byte version. A record without a
 //! value (a tombstone) deletes its key. The schemas are in `schema/group-records-4.4.txt`.
 //!
-//! Millrace adds some tagged fields (KIP-482), which a reader that does not know them skips.
+//! Millrace adds some tagged fields (KIP-482), and the types in `schema/group-record-extensions.txt`.
+//! A reader that does not know them skips them.
 
 use crate::messages::traits::{Decodable, Encodable};
 use crate::{Error, check};

@@ -303,7 +303,7 @@ async fn alter_group(client: &Client, group: &str, changes: Option<&OffsetChange
 
     let mut results = Vec::new();
     if !committed.is_empty() {
-        results.extend(client.alter_group_offsets(group, &committed).await?);
+        results.extend(client.reset_group_offsets(group, &committed).await?);
     }
     if !deleted.is_empty() {
         results.extend(client.delete_group_offsets(group, &deleted).await?);

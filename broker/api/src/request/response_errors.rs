@@ -67,6 +67,7 @@ error_codes! {
     DescribeMirrorsResponse: partitions.error_code;
     DescribeProducersResponse: topics.partitions.error_code;
     DescribeQuorumResponse: error_code, topics.partitions.error_code;
+    DescribeSavedOffsetsResponse: error_code;
     DescribeShareGroupOffsetsResponse: groups.error_code, groups.topics.partitions.error_code;
     DescribeStorageResponse: error_code;
     DescribeTopicPartitionsResponse: topics.error_code, topics.partitions.error_code;
@@ -86,6 +87,7 @@ error_codes! {
     JoinGroupResponse: error_code;
     LeaveGroupResponse: error_code, members.error_code;
     ListConfigResourcesResponse: error_code;
+    ListDeletedTopicsResponse: error_code;
     ListGroupsResponse: error_code;
     ListOffsetsResponse: topics.partitions.error_code;
     ListPartitionReassignmentsResponse: error_code;
@@ -97,6 +99,7 @@ error_codes! {
     OffsetFetchResponse: error_code, topics.partitions.error_code, groups.error_code, groups.topics.partitions.error_code;
     OffsetForLeaderEpochResponse: topics.partitions.error_code;
     ProduceResponse: responses.partition_responses.error_code;
+    PurgeTopicResponse: error_code;
     PushTelemetryResponse: error_code;
     ReleasePrincipalResponse: error_code;
     RemoveRaftVoterResponse: error_code;
@@ -111,6 +114,7 @@ error_codes! {
     StreamsGroupHeartbeatResponse: error_code;
     SyncGroupResponse: error_code;
     TxnOffsetCommitResponse: topics.partitions.error_code;
+    UndeleteTopicResponse: error_code;
     UnregisterBrokerResponse: error_code;
     UpdateFeaturesResponse: error_code, results.error_code;
     UpdateRaftVoterResponse: error_code;

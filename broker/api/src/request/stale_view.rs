@@ -32,6 +32,9 @@ fn view_use_of(api: ApiKey) -> Option<ViewUse> {
         | ApiKey::AlterUserScramCredentials
         | ApiKey::AlterBrokerStates
         | ApiKey::AlterBrokerDemotions
+        | ApiKey::ListDeletedTopics
+        | ApiKey::UndeleteTopic
+        | ApiKey::PurgeTopic
         | ApiKey::AlterTopicPin => Some(ViewUse::Administration),
         _ => None,
     }

@@ -279,4 +279,13 @@ apis! {
         [request(Alter, Cluster), request(Delete, Topic, topic)];
     AlterBrokerDemotions: AlterBrokerDemotionsRequest => cluster::alter_broker_demotions,
         [request(Alter, Cluster)];
+    ListDeletedTopics: ListDeletedTopicsRequest =>
+        topics::list_deleted_topics after metadata_barrier,
+        [handler(Alter, Cluster), handler(Describe, Topic)];
+    UndeleteTopic: UndeleteTopicRequest => topics::undelete_topic after metadata_barrier,
+        [request(Alter, Cluster), handler(Delete, Cluster), handler(Delete, Topic)];
+    PurgeTopic: PurgeTopicRequest => topics::purge_topic after metadata_barrier,
+        [handler(Delete, Cluster), handler(Delete, Topic)];
+    DescribeSavedOffsets: DescribeSavedOffsetsRequest => groups::describe_saved_offsets,
+        [request(Describe, Group, group_id), handler(Describe, Topic)];
 }

@@ -52,6 +52,10 @@ fn topic_change<'a>(
             change.retention = Some(retention(&new.configs, config));
             &new.name
         }
+        MetadataCommand::UndeleteTopic { id, name, .. } => {
+            change.is_new = image.stored_topic(id)?.name != *name;
+            name
+        }
         MetadataCommand::AddPartitions { id, total, .. } => {
             let topic = image.topic_by_id(id)?;
             let total = *total as usize;

@@ -325,7 +325,7 @@ impl Executor {
         );
         let start = async |planned: Move| {
             let group = image
-                .topic_by_id(&planned.topic_id)?
+                .stored_topic(&planned.topic_id)?
                 .partitions
                 .get(planned.partition as usize)?
                 .group;

@@ -29,6 +29,7 @@ fn health(cluster: &TestCluster, partitions: impl IntoIterator<Item = Partition>
         partitions: partitions.into_iter().collect(),
         is_pinned: false,
         remote: None,
+        deletion: None,
         configs: Default::default(),
     });
     ClusterReport::new(cluster.reports.clone()).health(1, &image)

@@ -65,7 +65,7 @@ fn missing_replicas(
     let count = image.usage.replicas(me).saturating_sub(running.len());
     let missing = image
         .topics
-        .values()
+        .stored()
         .flat_map(|topic| &topic.partitions)
         .filter(|partition| partition.replicas.contains(&me))
         .map(|partition| partition.group)

@@ -1,7 +1,7 @@
 //! Finds the partitions that a reconciliation must look at, at a cost that follows the changes
 //! since the previous one.
 
-use super::topic::HostedTopics;
+use super::topic::{HostedTopic, HostedTopics};
 use millrace_common::ports::RaftGroupId;
 use millrace_config::{BrokerConfig, TopicConfig, TopicSettings};
 use millrace_metadata::{MetadataImage, Partition, Topic};
@@ -45,9 +45,9 @@ impl Changes {
             .changed_since(hosted.version)
             .filter(|_| !is_full);
         let ids = ids.unwrap_or_else(|| {
-            let before = hosted.topics.values().map(|hosted| &hosted.topic);
+            let before = hosted.stored().map(|hosted| &hosted.topic);
             before
-                .chain(image.topics.values())
+                .chain(image.topics.stored())
                 .map(|topic| topic.id)
                 .collect()
         });
@@ -62,11 +62,19 @@ impl Changes {
 
         let mut changes = Changes::default();
         for (id, mut indexes) in topics {
-            let before = hosted.topic_by_id(&id);
-            let Some(topic) = image.topic_by_id(&id).cloned() else {
-                changes
-                    .deleted
-                    .extend(before.map(|before| before.topic.clone()));
+            let mut before = hosted.stored_topic(&id);
+            let topic = image.stored_topic(&id).cloned();
+
+            // A repeated restore replaces a kept topic with one of the same ID.
+            let is_gone = |before: &mut &Arc<HostedTopic>| {
+                topic
+                    .as_ref()
+                    .is_none_or(|topic| first_group(topic) != first_group(&before.topic))
+            };
+            if let Some(gone) = before.take_if(is_gone) {
+                changes.deleted.push(gone.topic.clone());
+            }
+            let Some(topic) = topic else {
                 continue;
             };
 
@@ -100,6 +108,10 @@ impl Changes {
         let deleted = self.deleted.iter().flat_map(|topic| &topic.partitions);
         updated.chain(deleted).map(|partition| partition.group)
     }
+}
+
+fn first_group(topic: &Topic) -> Option<RaftGroupId> {
+    topic.partitions.first().map(|partition| partition.group)
 }
 
 fn topic_config(topic: &Topic, broker: &BrokerConfig) -> TopicConfig {

@@ -127,8 +127,12 @@ impl Reconciler {
         changes
             .deleted
             .iter()
-            .for_each(|topic| self.hosted.remove(topic));
-        if !changes.deleted.is_empty() {
+            .for_each(|topic| self.hosted.remove(&topic.id));
+        let has_lost_name = |updated: &UpdatedTopic| {
+            let before = self.hosted.topic_by_id(&updated.topic.id);
+            before.is_some_and(|before| !image.topics.contains_key(&before.topic.name))
+        };
+        if !changes.deleted.is_empty() || changed.iter().any(has_lost_name) {
             self.metrics
                 .topics
                 .retain(|name| image.topics.contains_key(name));
@@ -568,7 +572,7 @@ impl Reconciler {
             let topics = self
                 .throttled_topics
                 .iter()
-                .filter_map(|(id, lists)| Some((image.topic_by_id(id)?, select(lists))));
+                .filter_map(|(id, lists)| Some((image.stored_topic(id)?, select(lists))));
             let groups = topics.flat_map(|(topic, replicas)| {
                 let mine = (0..)
                     .zip(&topic.partitions)
@@ -609,7 +613,7 @@ impl Reconciler {
     ) -> Vec<replica::PartitionHandle> {
         let mut started = Vec::new();
         let for_engine = self.engine_config(&updated.config, broker);
-        let before = self.hosted.topic_by_id(&updated.topic.id);
+        let before = self.hosted.stored_topic(&updated.topic.id);
         let mut partitions = before
             .map(|before| before.partitions.clone())
             .unwrap_or_default();
@@ -631,9 +635,16 @@ impl Reconciler {
             }
             partitions[index] = handle;
         }
+
+        // A kept topic has no traffic, and must not take a slot of the metrics.
+        let counters = if updated.topic.is_kept() {
+            self.metrics.topics.other()
+        } else {
+            self.metrics.topics.for_topic(&updated.topic.name)
+        };
         self.hosted.insert(HostedTopic {
             partitions,
-            counters: self.metrics.topics.for_topic(&updated.topic.name),
+            counters,
             config: updated.config,
             topic: updated.topic,
         });

@@ -152,7 +152,7 @@ fn plan(
         }
 
         let mut groups = adoption.groups.iter();
-        let is_topic_taken = match image.topic_by_id(&label.topic_id) {
+        let is_topic_taken = match image.stored_topic(&label.topic_id) {
             Some(topic) => topic.name != name,
             None => groups.any(|id| image.partition_of(*id).is_some()),
         };

@@ -24,6 +24,7 @@ pub struct HostedTopics {
     pub strays: Arc<BTreeSet<RaftGroupId>>,
     /// The replicas that had not found a leader since they started, as of this view.
     pub(super) starting: Arc<[replica::PartitionHandle]>,
+    /// The live topics, by name.
     pub topics: HashTrieMapSync<Arc<str>, Arc<HostedTopic>>,
     by_id: HashTrieMapSync<Uuid, Arc<HostedTopic>>,
 }
@@ -50,20 +51,50 @@ impl HostedTopics {
         self.topics.get(name)
     }
 
+    /// Returns a live topic. Use this for whatever clients can see.
     pub fn topic_by_id(&self, id: &Uuid) -> Option<&Arc<HostedTopic>> {
+        self.stored_topic(id)
+            .filter(|hosted| !hosted.topic.is_kept())
+    }
+
+    /// Returns a live topic, or a deleted one that is kept.
+    pub fn stored_topic(&self, id: &Uuid) -> Option<&Arc<HostedTopic>> {
         self.by_id.get(id)
     }
 
-    pub(super) fn insert(&mut self, hosted: HostedTopic) {
-        let hosted = Arc::new(hosted);
-        self.by_id.insert_mut(hosted.topic.id, hosted.clone());
-        self.topics
-            .insert_mut(hosted.topic.name.as_str().into(), hosted);
+    /// Returns the live and the kept topics.
+    pub fn stored(&self) -> impl Iterator<Item = &Arc<HostedTopic>> {
+        self.by_id.values()
     }
 
-    pub(super) fn remove(&mut self, topic: &metadata::Topic) {
-        self.by_id.remove_mut(&topic.id);
-        self.topics.remove_mut(topic.name.as_str());
+    pub(super) fn insert(&mut self, hosted: HostedTopic) {
+        self.release_name(&hosted.topic.id);
+
+        let hosted = Arc::new(hosted);
+        self.by_id.insert_mut(hosted.topic.id, hosted.clone());
+        if !hosted.topic.is_kept() {
+            self.topics
+                .insert_mut(hosted.topic.name.as_str().into(), hosted);
+        }
+    }
+
+    pub(super) fn remove(&mut self, id: &Uuid) {
+        self.release_name(id);
+        self.by_id.remove_mut(id);
+    }
+
+    /// Removes the topic's name, unless another topic has already taken it.
+    fn release_name(&mut self, id: &Uuid) {
+        if let Some(before) = self.by_id.get(id) {
+            let name = before.topic.name.as_str();
+            if self
+                .topics
+                .get(name)
+                .is_some_and(|holder| holder.topic.id == *id)
+            {
+                self.topics.remove_mut(name);
+            }
+        }
     }
 }
 

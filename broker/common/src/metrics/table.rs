@@ -141,6 +141,10 @@ metrics! {
     TOPICS: Gauge "millrace_topics" []
         "Topics in the cluster."
         ; "kafka.controller:type=KafkaController,name=GlobalTopicCount",
+    DELETED_TOPICS: Gauge "millrace_deleted_topics" []
+        "Deleted topics in the cluster that are kept, so that they can be undeleted.",
+    DELETED_TOPIC_BYTES: Gauge "millrace_deleted_topic_bytes" []
+        "The size of one copy of those deleted topics, as it was at their deletion.",
     PARTITIONS: Gauge "millrace_partitions" ["state"]
         "Replicas on this broker by state: leader, follower, leaderless or offline."
         ; "kafka.server:type=ReplicaManager,name=PartitionCount, LeaderCount and \

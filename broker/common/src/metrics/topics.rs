@@ -62,6 +62,11 @@ impl TopicMetrics {
         counters
     }
 
+    /// Returns the counters of the topics that have no label of their own.
+    pub fn other(&self) -> Arc<TopicCounters> {
+        self.other.clone()
+    }
+
     /// Drops the counters of deleted topics.
     pub fn retain(&self, exists: impl Fn(&str) -> bool) {
         self.named.lock().retain(|name, _| exists(name));

@@ -29,7 +29,7 @@ impl GroupCoordinators {
         request: StateRequest,
     ) -> Option<(StateRequest, StateOutcome)> {
         let hosted = self.replicas.hosted();
-        let topic = hosted.topic_by_id(&request.partition.topic)?;
+        let topic = hosted.stored_topic(&request.partition.topic)?;
         let handle = topic.partition(request.partition.index)?;
         // A partition that is being restored does not have the records at its start offsets yet.
         let is_restoring = topic.topic.is_restoring(request.partition.index);

@@ -104,6 +104,35 @@ impl GroupCoordinators {
         }
     }
 
+    /// Returns the start offsets of the selected partitions, if `id` is a share group without members.
+    /// A partition whose leader does not answer is left out.
+    pub async fn idle_share_starts(
+        &self,
+        holder: &Holder,
+        id: &str,
+        is_selected: impl Fn(PartitionId) -> bool,
+    ) -> Result<BTreeMap<PartitionId, i64>, ErrorCode> {
+        let catalog = self.catalog();
+        let partitions = self.coordinator_for(id).await?.inspect(|groups| {
+            let group = groups
+                .share_group(id)
+                .ok()
+                .filter(|_| !groups.has_members(id));
+            let ready = group.into_iter().flat_map(|group| group.ready_partitions());
+            ready
+                .filter(|partition| {
+                    is_selected(*partition) && catalog.topic_by_id(&partition.topic).is_some()
+                })
+                .collect()
+        });
+
+        let progress = self.share_progress(holder, id, partitions).await;
+        let starts = progress
+            .into_iter()
+            .filter_map(|(partition, progress)| Some((partition, progress.ok()?.start_offset)));
+        Ok(starts.collect())
+    }
+
     /// Asks the leaders for a group's progress. Partitions without a start offset are left out.
     pub async fn share_progress(
         &self,

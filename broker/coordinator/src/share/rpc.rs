@@ -52,7 +52,7 @@ impl GroupCoordinators {
         for request in requests {
             if !self.partition_exists(request.partition) {
                 unknown.push(request);
-            } else if let Some(topic) = hosted.topic_by_id(&request.partition.topic)
+            } else if let Some(topic) = hosted.stored_topic(&request.partition.topic)
                 && let Some((leader, _)) = leader_of(&self.replicas, topic, request.partition.index)
             {
                 by_leader.entry(leader).or_default().push(request);
@@ -125,7 +125,7 @@ impl GroupCoordinators {
     fn partition_exists(&self, partition: PartitionId) -> bool {
         let image = self.metadata.image();
         let count = image
-            .topic_by_id(&partition.topic)
+            .stored_topic(&partition.topic)
             .map_or(0, |topic| topic.partitions.len());
         usize::try_from(partition.index).is_ok_and(|index| index < count)
     }

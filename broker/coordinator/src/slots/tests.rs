@@ -109,6 +109,7 @@ impl Partition {
 
 fn commit_params(offset: i64) -> CommitParams<'static> {
     CommitParams {
+        connection: None,
         owner: "".into(),
         identity: MemberIdentity {
             member_id: "",

@@ -4,15 +4,18 @@
 //! **Invariant:** a prepared transaction's markers are retried until they are all written or the
 //! coordinator is unloaded. Its successor then starts over.
 
+use super::marker_targets::{self, MarkerTargets, TargetTopic};
 use super::rpc::Request;
 use super::{TransactionCoordinator, TransactionCoordinators};
 use crate::OFFSETS_TOPIC;
 use crate::coordinator::CommitBarrier;
 use crate::peers::{RPC_TIMEOUT, holder_of, leader_of};
 use futures_util::future::join_all;
+use millrace_cluster::reconcile::{HostedTopic, HostedTopics};
 use millrace_common::ports::Ack;
 use millrace_limits::Holder;
-use millrace_metadata::BrokerId;
+use millrace_metadata::deleted::{KeptTopics, RemovalCause};
+use millrace_metadata::{BrokerId, MetadataCommand};
 use millrace_partition::epochs::leader_epoch_of;
 use millrace_partition::{AppendOrigin, PartitionRejection, ProducerRejection, TransactionGuard};
 use millrace_process::clock;
@@ -21,11 +24,12 @@ use millrace_replica::AppendError;
 use millrace_transaction::{Marker, Name, Partitions};
 use millrace_wire::ErrorCode;
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{OwnedSemaphorePermit, oneshot, watch};
 use tokio::time::Instant;
+use uuid::Uuid;
 
 const MIN_RETRY_BACKOFF: Duration = Duration::from_millis(5);
 const MAX_RETRY_BACKOFF: Duration = Duration::from_millis(200);
@@ -33,12 +37,21 @@ const MAX_RETRY_BACKOFF: Duration = Duration::from_millis(200);
 /// How often a warning is logged for a transaction whose markers cannot be written.
 const WARNING_INTERVAL: Duration = Duration::from_secs(30);
 
+/// How long a transaction waits for a deleted topic that is kept. Without the marker, the topic could
+/// not come back with the right records, so it is then removed.
+const KEPT_TOPIC_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// A partition's topic ID and index.
+type PartitionId = (Uuid, i32);
+
+/// Partitions, each with its expected leader epoch.
+type LedPartitions = Vec<(PartitionId, i32)>;
+
 #[derive(Clone, Serialize, Deserialize)]
 pub(super) struct MarkerRequest {
     marker: Marker,
     coordinator_epoch: i32,
-    /// The topic, index and expected leader epoch of each partition.
-    partitions: Vec<(Name, i32, i32)>,
+    partitions: LedPartitions,
 }
 
 impl TransactionCoordinators {
@@ -95,45 +108,61 @@ impl TransactionCoordinators {
         coordinator: &TransactionCoordinator,
         id: &str,
         marker: Marker,
-        mut remaining: Partitions,
+        partitions: Partitions,
     ) -> bool {
         let coordinator_epoch = leader_epoch_of(coordinator.term).unwrap_or(0);
-        let mut backoff = MIN_RETRY_BACKOFF;
-        let mut warned_at = Instant::now();
-        let owner = coordinator.inspect(|transactions| Some(transactions.get(id)?.owner.clone()));
-        let holder = holder_of(&owner.unwrap_or_default());
+        let stored = coordinator.inspect(|transactions| {
+            let transaction = transactions.get(id)?;
+            Some((transaction.owner.clone(), transaction.topic_ids.clone()))
+        });
+        let (owner, topic_ids) = stored.unwrap_or_default();
+        let holder = holder_of(&owner);
+        let mut remaining =
+            marker_targets::targets(partitions, &topic_ids, &self.replicas.hosted());
 
+        let started_at = Instant::now();
+        let mut warned_at = started_at;
+        let mut backoff = MIN_RETRY_BACKOFF;
         while !coordinator.has_failed() {
             self.remove_deleted(&mut remaining).await;
-            let requests = self
-                .by_leader(&remaining)
-                .into_iter()
-                .map(|(broker, partitions)| {
-                    self.send_markers(
-                        &holder,
-                        broker,
-                        MarkerRequest {
-                            marker,
-                            coordinator_epoch,
-                            partitions,
-                        },
-                    )
-                });
-            for (topic, index) in join_all(requests).await.into_iter().flatten() {
-                remaining.entry(topic).or_default().remove(&index);
-            }
-            remaining.retain(|_, indexes| !indexes.is_empty());
+            let hosted = self.replicas.hosted();
+            let requests =
+                self.by_leader(&hosted, &remaining)
+                    .into_iter()
+                    .map(|(broker, partitions)| {
+                        self.send_markers(
+                            &holder,
+                            broker,
+                            MarkerRequest {
+                                marker,
+                                coordinator_epoch,
+                                partitions,
+                            },
+                        )
+                    });
+            let written = BTreeSet::from_iter(join_all(requests).await.into_iter().flatten());
+
+            remaining.retain(|target, indexes| {
+                if let Some(topic) = target.in_hosted(&hosted) {
+                    indexes.retain(|index| !written.contains(&(topic.topic.id, *index)));
+                }
+                !indexes.is_empty()
+            });
             if remaining.is_empty() {
                 return true;
             }
 
             if warned_at.elapsed() >= WARNING_INTERVAL {
                 warned_at = Instant::now();
+                let example = remaining.first_key_value();
                 tracing::warn!(
                     transactional_id = id,
-                    example = ?remaining.first_key_value(),
+                    example = ?example.map(|(target, indexes)| (&target.name, indexes)),
                     "cannot write transaction markers to all partitions; will keep retrying"
                 );
+            }
+            if started_at.elapsed() >= KEPT_TOPIC_TIMEOUT {
+                self.remove_kept_topics(&remaining).await;
             }
             tokio::time::sleep(backoff).await;
             backoff = MAX_RETRY_BACKOFF.min(2 * backoff);
@@ -141,29 +170,46 @@ impl TransactionCoordinators {
         false
     }
 
+    /// Has the remaining topics removed if all of them are deleted ones.
+    async fn remove_kept_topics(&self, remaining: &MarkerTargets) {
+        let image = self.metadata.image();
+        let kept = remaining.keys().map(|target| {
+            let topic = target.in_image(&image)?;
+            Some((topic.id, topic.deletion.as_ref()?.version))
+        });
+        if let Some(topics) = kept.collect::<Option<KeptTopics>>() {
+            let cause = RemovalCause::Transaction;
+            let removal = self
+                .metadata
+                .submit(MetadataCommand::RemoveKeptTopics { topics, cause });
+            // The next round tries again.
+            let _ = tokio::time::timeout(RPC_TIMEOUT, removal).await;
+        }
+    }
+
     /// Removes the partitions that no longer exist, not even as strays.
-    async fn remove_deleted(&self, partitions: &mut Partitions) {
-        let count = |topic: &str| {
-            self.metadata
-                .image()
-                .topic(topic)
-                .map_or(0, |it| it.partitions.len())
+    async fn remove_deleted(&self, targets: &mut MarkerTargets) {
+        let exists = |target: &TargetTopic, index: &i32| {
+            let image = self.metadata.image();
+            let count = target
+                .in_image(&image)
+                .map_or(0, |topic| topic.partitions.len());
+            usize::try_from(*index).is_ok_and(|index| index < count)
         };
-        let exists =
-            |topic: &str, index: &i32| usize::try_from(*index).is_ok_and(|it| it < count(topic));
-        if partitions
+        if targets
             .iter()
-            .all(|(topic, all)| all.last().is_none_or(|it| exists(topic, it)))
+            .all(|(target, all)| all.last().is_none_or(|index| exists(target, index)))
         {
             return;
         }
         // The survey precedes the barrier, so a stray that is being adopted is seen by one of them.
         let strays = self.survey_strays().await;
-        let is_kept =
-            |topic: &str, index: &i32| exists(topic, index) || strays.may_have(topic, *index);
-        if partitions
+        let may_exist = |target: &TargetTopic, index: &i32| {
+            exists(target, index) || strays.may_have(&target.name, *index)
+        };
+        if targets
             .iter()
-            .all(|(topic, all)| all.iter().all(|it| is_kept(topic, it)))
+            .all(|(target, all)| all.iter().all(|index| may_exist(target, index)))
         {
             return;
         }
@@ -171,26 +217,34 @@ impl TransactionCoordinators {
         // Stale metadata from a deposed controller would leave the transaction open forever.
         let barrier = self.metadata.linearizable_read_barrier();
         if let Ok(Ok(_)) = tokio::time::timeout(RPC_TIMEOUT, barrier).await {
-            for (topic, indexes) in partitions {
-                indexes.retain(|index| is_kept(topic, index));
+            for (target, indexes) in targets {
+                indexes.retain(|index| may_exist(target, index));
             }
         }
     }
 
     /// Groups the partitions by leader, leaving out those that have none.
-    fn by_leader(&self, partitions: &Partitions) -> BTreeMap<BrokerId, Vec<(Name, i32, i32)>> {
-        let hosted = self.replicas.hosted();
-        let mut by_leader: BTreeMap<_, Vec<_>> = BTreeMap::new();
-        for (name, indexes) in partitions {
+    fn by_leader(
+        &self,
+        hosted: &HostedTopics,
+        targets: &MarkerTargets,
+    ) -> BTreeMap<BrokerId, LedPartitions> {
+        // After an undeletion, a name and an ID can stand for the same topic.
+        let mut listed = BTreeSet::new();
+        let mut by_leader: BTreeMap<BrokerId, LedPartitions> = BTreeMap::new();
+        for (target, indexes) in targets {
+            let Some(topic) = target.in_hosted(hosted) else {
+                continue;
+            };
             for index in indexes {
-                if let Some((broker, epoch)) = hosted
-                    .topic(name)
-                    .and_then(|it| leader_of(&self.replicas, it, *index))
+                let partition = (topic.topic.id, *index);
+                if let Some((broker, epoch)) = leader_of(&self.replicas, topic, *index)
+                    && listed.insert(partition)
                 {
                     by_leader
                         .entry(broker)
                         .or_default()
-                        .push((name.clone(), *index, epoch));
+                        .push((partition, epoch));
                 }
             }
         }
@@ -203,7 +257,7 @@ impl TransactionCoordinators {
         holder: &Holder,
         broker: BrokerId,
         request: MarkerRequest,
-    ) -> Vec<(Name, i32)> {
+    ) -> Vec<PartitionId> {
         // Thousands of one principal's transactions can time out together. The wait is limited,
         // because the partitions may get another leader meanwhile.
         let pool = self.budgets.markers.to(broker);
@@ -220,19 +274,21 @@ impl TransactionCoordinators {
         }
     }
 
-    pub(super) async fn handle_markers(&self, request: &MarkerRequest) -> Vec<(Name, i32)> {
+    pub(super) async fn handle_markers(&self, request: &MarkerRequest) -> Vec<PartitionId> {
         // Each request waits for one slot at a time, so a small transaction overtakes large ones.
         let turn = tokio::sync::Mutex::new(());
         let next_slot = async || {
             let _turn = turn.lock().await;
             self.marker_slots().acquire_owned().await.ok()
         };
+        let hosted = self.replicas.hosted();
         let writes = request
             .partitions
             .iter()
-            .map(async |(topic, index, leader_epoch)| {
+            .map(async |((id, index), leader_epoch)| {
                 let marker = request.marker;
-                if self.awaits_check(topic, *index, marker.producer.id) {
+                let topic = hosted.stored_topic(id)?;
+                if self.awaits_check(topic.partition(*index)?, marker.producer.id) {
                     return None;
                 }
 
@@ -245,9 +301,7 @@ impl TransactionCoordinators {
                 // Leave time for the response, so that one slow partition does not fail the others.
                 match tokio::time::timeout(RPC_TIMEOUT * 3 / 4, write).await {
                     // A higher epoch or a later transaction means that this one has ended already.
-                    Ok(Ok(()) | Err(ErrorCode::InvalidProducerEpoch)) => {
-                        Some((topic.clone(), *index))
-                    }
+                    Ok(Ok(()) | Err(ErrorCode::InvalidProducerEpoch)) => Some((*id, *index)),
                     Ok(Err(_)) | Err(_) => None,
                 }
             });
@@ -258,18 +312,13 @@ impl TransactionCoordinators {
     /// `slot` is awaited just before the marker enters the raft worker's queue.
     pub async fn write_marker(
         &self,
-        topic: &str,
+        hosted: &HostedTopic,
         index: i32,
         marker: Marker,
         coordinator_epoch: i32,
         guard: TransactionGuard,
         slot: impl Future<Output = Option<OwnedSemaphorePermit>>,
     ) -> Result<(), ErrorCode> {
-        let hosted = self.replicas.hosted();
-        let hosted = hosted
-            .topic(topic)
-            .filter(|hosted| hosted.has_partition(index))
-            .ok_or(ErrorCode::UnknownTopicOrPartition)?;
         let handle = hosted
             .partition(index)
             .filter(|it| it.positions().is_serving_leader())
@@ -281,7 +330,7 @@ impl TransactionCoordinators {
             transaction_version: marker.protocol as u8,
         };
 
-        let appended = if topic == OFFSETS_TOPIC {
+        let appended = if hosted.topic.name == OFFSETS_TOPIC {
             let coordinator = self
                 .groups
                 .coordinator_at(index)

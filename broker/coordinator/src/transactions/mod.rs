@@ -7,6 +7,7 @@
 //! recovery has left open. `allowances.rs` limits each principal.
 
 mod allowances;
+mod marker_targets;
 mod markers;
 mod recovery;
 mod rpc;
@@ -25,7 +26,8 @@ use millrace_config::BrokerConfig;
 use millrace_limits::{AllowanceRule, Holder};
 use millrace_metadata::MetadataHandle;
 use millrace_transaction::{
-    Name, Partitions, ProducerEpoch, Rejection, Step, Transaction, TransactionStateMachine,
+    Name, Partitions, ProducerEpoch, Rejection, Step, TopicIds, Transaction,
+    TransactionStateMachine,
 };
 use millrace_wire::ErrorCode;
 use parking_lot::Mutex;
@@ -167,6 +169,7 @@ impl TransactionCoordinators {
         id: &str,
         producer: ProducerEpoch,
         partitions: &Partitions,
+        topic_ids: &TopicIds,
     ) -> Result<i64, Rejection> {
         let coordinator = self.coordinator_for(id).await?;
         let measure =
@@ -175,6 +178,7 @@ impl TransactionCoordinators {
         self.admit_partitions(holder, id, partitions).await?;
         self.request(id, |transactions, step| {
             step.new_owner = Some(holder.name().clone());
+            step.topic_ids.clone_from(topic_ids);
             transactions.add_partitions(step, id, producer, partitions)?;
             Ok(transactions.log_end())
         })

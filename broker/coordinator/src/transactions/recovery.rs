@@ -138,11 +138,7 @@ pub fn observe_metadata(
 impl TransactionCoordinators {
     /// Returns true if the producer may have an open transaction in this local partition that has
     /// not been checked yet.
-    pub(super) fn awaits_check(&self, topic: &str, index: i32, producer_id: i64) -> bool {
-        let hosted = self.replicas.hosted();
-        let Some(handle) = hosted.topic(topic).and_then(|topic| topic.partition(index)) else {
-            return false;
-        };
+    pub(super) fn awaits_check(&self, handle: &PartitionHandle, producer_id: i64) -> bool {
         let image = self.metadata.image();
         let Some(cause) = check_cause(&image, handle, coordinators_recovered_at(&image)) else {
             return false;
@@ -284,8 +280,10 @@ impl TransactionCoordinators {
         let loss = assignment.and_then(Partition::last_loss);
         let inherited_from =
             loss.filter(|loss| loss.end_offset.is_some_and(|end| open.first_offset < end));
+        let topic = &partition.topic.topic;
+        let listed_name = summary.and_then(|summary| summary.name_of(&topic.id));
         let unmarked = UnmarkedTransaction {
-            topic: &partition.topic.topic.name,
+            topic: listed_name.unwrap_or(&topic.name),
             partition: partition.index,
             epoch: open.epoch,
             last_marker_ms: open.last_marker_ms,
@@ -344,10 +342,9 @@ impl TransactionCoordinators {
         let guard = TransactionGuard::OpenTransaction {
             first_offset: open.first_offset,
         };
-        let topic = &partition.topic.topic.name;
         let coordinator_epoch = open.coordinator_epoch.max(0);
         self.write_marker(
-            topic,
+            &partition.topic,
             partition.index,
             marker,
             coordinator_epoch,
@@ -436,7 +433,7 @@ impl TransactionCoordinators {
 fn watched_partitions(image: &MetadataImage, hosted: &HostedTopics) -> Vec<WatchedPartition> {
     let coordinators = coordinators_recovered_at(image);
     let mut watched = Vec::new();
-    for topic in hosted.topics.values() {
+    for topic in hosted.stored() {
         for (index, handle) in (0..).zip(&topic.partitions) {
             if let Some(handle) = handle
                 && check_cause(image, handle, coordinators).is_some()

@@ -6,8 +6,9 @@ use super::{TRANSACTION_STATE_TOPIC, TransactionCoordinators};
 use crate::peers::leader_of;
 use millrace_group::placement::partition_of;
 use millrace_limits::Holder;
-use millrace_partition::PartitionView;
-use millrace_transaction::{Name, Partitions, ProducerEpoch, Protocol, Rejection};
+use millrace_metadata::Topic;
+use millrace_replica::PartitionHandle;
+use millrace_transaction::{Name, Partitions, ProducerEpoch, Protocol, Rejection, TopicIds};
 use millrace_wire::ErrorCode;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
@@ -31,20 +32,34 @@ pub struct TransactionalWrite {
 pub(super) struct VerifyRequest {
     write: TransactionalWrite,
     partitions: Partitions,
+    topic_ids: TopicIds,
     /// The producer's principal, and whether it is an administrator. Absent if it has no name.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     owner: Option<(Name, bool)>,
 }
 
 impl VerifyRequest {
-    fn new(holder: &Holder, write: TransactionalWrite, partitions: Partitions) -> VerifyRequest {
+    fn new(holder: &Holder, write: TransactionalWrite) -> VerifyRequest {
         let name = holder.name();
         let owner = (!name.is_empty()).then(|| (name.clone(), holder.is_administrator()));
         VerifyRequest {
             write,
-            partitions,
+            partitions: Partitions::new(),
+            topic_ids: TopicIds::new(),
             owner,
         }
+    }
+
+    fn add(&mut self, topic: &Topic, index: i32) {
+        let name = Name::from(&*topic.name);
+        // An internal topic is never kept, and AddOffsetsToTxn adds it without an ID.
+        if !topic.is_internal() {
+            self.topic_ids
+                .entry(name.clone())
+                .or_default()
+                .insert(topic.id);
+        }
+        self.partitions.entry(name).or_default().insert(index);
     }
 
     fn holder(&self) -> Holder {
@@ -68,7 +83,7 @@ impl TransactionCoordinators {
         self: &Arc<Self>,
         holder: &Holder,
         write: &TransactionalWrite,
-        leaders: &[(&str, i32, &PartitionView)],
+        leaders: &[(&Topic, i32, &PartitionHandle)],
     ) -> Vec<Result<(), ErrorCode>> {
         let ProducerEpoch { id, epoch } = write.producer;
         let retriable = Err(ErrorCode::CoordinatorNotAvailable);
@@ -78,21 +93,18 @@ impl TransactionCoordinators {
 
         loop {
             let mut pending = Vec::new();
-            let mut partitions = Partitions::new();
-            for ((topic, index, view), result) in leaders.iter().zip(&mut results) {
-                if view.verifications().is_verified(id, epoch) {
+            let mut request = VerifyRequest::new(holder, write.clone());
+            for ((topic, index, handle), result) in leaders.iter().zip(&mut results) {
+                let verifications = handle.view().verifications();
+                if verifications.is_verified(id, epoch) {
                     *result = Ok(());
-                } else if *result == retriable && !self.awaits_check(topic, *index, id) {
-                    pending.push((*topic, index, view.verifications().begin(id, epoch), result));
-                    partitions
-                        .entry(Name::from(*topic))
-                        .or_default()
-                        .insert(*index);
+                } else if *result == retriable && !self.awaits_check(handle, id) {
+                    pending.push((&*topic.name, index, verifications.begin(id, epoch), result));
+                    request.add(topic, *index);
                 }
             }
 
             if !pending.is_empty() {
-                let request = VerifyRequest::new(holder, write.clone(), partitions);
                 let response = self.send_verify(request).await;
                 for (topic, index, verification, result) in pending {
                     *result = match &response {
@@ -148,22 +160,25 @@ impl TransactionCoordinators {
 
     pub(super) async fn handle_verify(self: &Arc<Self>, request: &VerifyRequest) -> VerifyResponse {
         let VerifyRequest {
-            write, partitions, ..
+            write,
+            partitions,
+            topic_ids,
+            ..
         } = request;
         let id = &*write.transactional_id;
         let producer = write.producer;
         let result = match write.protocol {
             Protocol::V1 => {
-                self.request(id, |transactions, _| {
-                    Ok((
-                        transactions.log_end(),
-                        transactions.verify(id, producer, partitions)?,
-                    ))
+                self.request(id, |transactions, step| {
+                    let missing = transactions.verify(id, producer, partitions)?;
+                    step.topic_ids.clone_from(topic_ids);
+                    transactions.add_topic_ids(step, id);
+                    Ok((transactions.log_end(), missing))
                 })
                 .await
             }
             Protocol::V2 => self
-                .add_partitions(&request.holder(), id, producer, partitions)
+                .add_partitions(&request.holder(), id, producer, partitions, topic_ids)
                 .await
                 .map(|position| (position, Partitions::new())),
         };
@@ -188,7 +203,7 @@ mod tests {
                 producer: ProducerEpoch { id: 1, epoch: 0 },
                 protocol: Protocol::V2,
             };
-            let request = VerifyRequest::new(&holder, write, Partitions::new());
+            let request = VerifyRequest::new(&holder, write);
             let json = serde_json::to_string(&request).unwrap();
             assert_eq!(json.contains("owner"), !holder.name().is_empty());
             let received = serde_json::from_str::<VerifyRequest>(&json)

@@ -102,8 +102,9 @@ impl ShareGroup {
         }
         self.topics.iter().any(|(topic, tracked)| {
             !tracked.ready.is_empty()
-                && self.members[id].topics.contains(&tracked.name)
-                && catalog.topic_by_id(topic).is_some()
+                && catalog
+                    .topic_by_id(topic)
+                    .is_some_and(|topic| self.members[id].topics.contains(&topic.name))
                 && !self
                     .members
                     .values()

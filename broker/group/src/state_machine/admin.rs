@@ -132,6 +132,7 @@ impl GroupStateMachine {
             }
         }
 
+        self.forget_deleted_topics(effects, &id);
         self.delete_pending(effects, &id, self.pending.partitions(&id));
         self.offsets
             .remove_if(&id, &mut effects.records, |_, _, _| true);

@@ -1,9 +1,10 @@
 //! OffsetCommit, OffsetFetch, OffsetDelete.
 
-use super::{Group, GroupStateMachine};
+use super::{Group, GroupStateMachine, OffsetChange};
 use crate::classic::{ClassicGroup, MemberIdentity};
 use crate::effects::Effects;
-use crate::offsets::{CommittedOffset, OffsetsByTopic, tombstone};
+use crate::offsets::{CommittedOffset, ConnectionId, OffsetsByTopic, tombstone};
+use crate::saves::SaveCause;
 use crate::{Name, Now};
 use millrace_common::ports::Term;
 use millrace_wire::ErrorCode;
@@ -16,6 +17,8 @@ pub struct CommitParams<'a> {
     pub identity: MemberIdentity<'a>,
     /// The principal that is charged for the offsets.
     pub owner: Name,
+    /// The client's connection. Without it, the commit never counts as a reset.
+    pub connection: Option<ConnectionId>,
     /// The request's API version.
     pub version: i16,
     /// The retention time chosen by the client, or -1 for the broker's default.
@@ -108,6 +111,21 @@ impl GroupStateMachine {
             }
         };
 
+        // Whatever a non-member overwrites may be the victim of a wrong reset.
+        let connection = commit.connection.filter(|_| commit.identity.generation < 0);
+        if let Some(connection) = connection {
+            let accepted = commit
+                .partitions
+                .iter()
+                .zip(&rejection)
+                .filter(|(_, error)| error.is_none());
+            let replaced = accepted.filter_map(|(entry, _)| {
+                Some((entry.partition, self.replaced_by(&id, entry, connection)?))
+            });
+            let change = OffsetChange::new(SaveCause::Reset, &commit.owner);
+            self.save(now, effects, &id, change, replaced.collect());
+        }
+
         let expire_ms =
             (commit.retention_ms >= 0).then(|| now.wall_ms.saturating_add(commit.retention_ms));
         let mut results = Vec::with_capacity(commit.partitions.len());
@@ -131,6 +149,13 @@ impl GroupStateMachine {
                 topic_id: entry.topic_id,
                 owner: commit.owner.clone(),
                 election_term: Term::ZERO,
+                connection: self.committer(
+                    &id,
+                    &entry.topic,
+                    entry.partition,
+                    entry.offset,
+                    connection,
+                ),
             };
             committed.election_term =
                 catalog
@@ -139,6 +164,7 @@ impl GroupStateMachine {
 
             let record = committed.record(&id, &creator, &entry.topic, entry.partition);
             effects.records.push(record);
+            self.note_offset(&entry.topic, &entry.topic_id);
             let topic = entry.topic;
             let partition = entry.partition;
             match producer_id {
@@ -154,6 +180,23 @@ impl GroupStateMachine {
             results.push(None);
         }
         Ok(results)
+    }
+
+    /// Returns the connection to remember for a commit. Repeating another client's offset saves
+    /// nothing, so the offset must not count as this connection's own either.
+    fn committer(
+        &self,
+        group: &str,
+        topic: &str,
+        partition: i32,
+        offset: i64,
+        connection: Option<ConnectionId>,
+    ) -> Option<ConnectionId> {
+        connection?;
+        match self.offsets.get(group, topic, partition) {
+            Some(current) if current.offset == offset => current.connection,
+            _ => connection,
+        }
     }
 
     /// Returns a group's committed offsets, or `None` if it has none. For a consumer or streams

@@ -49,6 +49,7 @@ impl GroupStateMachine {
         for id in ids {
             self.expire_group(&id, now, effects);
         }
+        self.expire_saves(now, effects);
     }
 
     fn expire_group(&mut self, id: &Name, now: Now, effects: &mut Effects) {

@@ -7,6 +7,7 @@
 mod admin;
 mod commit;
 mod consumer;
+mod deleted_topics;
 mod expiry;
 mod group_table;
 mod memory;
@@ -15,10 +16,12 @@ mod replay;
 mod share;
 mod streams;
 mod transaction;
+mod undo;
 
 pub use admin::{ClassicGroupDescription, ClassicMemberDescription, GroupListing};
 pub use commit::{CommitParams, CommitPartition};
 pub use release::OwnedCounts;
+pub use undo::OffsetChange;
 
 use super::catalog::TopicCatalog;
 use super::classic::{
@@ -29,6 +32,7 @@ use super::effects::{Effects, JoinResult, SyncResult};
 use super::offsets::OffsetStore;
 use super::pending::PendingOffsets;
 use super::rebalances::RebalanceHistory;
+use super::saves::SaveStore;
 use super::settings::CoordinatorSettings;
 use super::share::ShareGroup;
 use super::streams::StreamsGroup;
@@ -48,6 +52,9 @@ pub struct GroupStateMachine {
     groups: GroupTable,
     offsets: OffsetStore,
     pending: PendingOffsets,
+    saves: SaveStore,
+    /// The catalog's `names_version` as of which all offsets are under their topics' names.
+    followed_version: Option<u64>,
     timers: Timers,
 }
 
@@ -160,6 +167,8 @@ impl GroupStateMachine {
             groups: GroupTable::default(),
             offsets,
             pending: PendingOffsets::default(),
+            saves: SaveStore::default(),
+            followed_version: None,
             timers: Timers::default(),
         }
     }

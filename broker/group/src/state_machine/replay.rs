@@ -35,6 +35,7 @@ impl GroupStateMachine {
                     self.pending.remove(group, topic, partition);
                 }
             }
+            GroupRecord::SavedOffset(key, value) => self.saves.replay(key, value.as_ref()),
             GroupRecord::GroupMetadata(key, value) => {
                 let id = Name::from(&*key.group);
                 match value {

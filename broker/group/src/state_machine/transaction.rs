@@ -34,6 +34,7 @@ impl GroupStateMachine {
             self.pending.end(producer_id, sequences, is_commit)
         {
             self.ensure_group(&group, &self.creator_or(&group, &committed.owner));
+            self.note_offset(&topic, &committed.topic_id);
             self.offsets.set(&group, &topic, partition, committed);
         }
     }

@@ -12,6 +12,7 @@ const PRODUCER_ID: i64 = 7;
 
 fn commit(topic_id: Uuid, retention_ms: i64) -> CommitParams<'static> {
     CommitParams {
+        connection: None,
         owner: "".into(),
         identity: MemberIdentity {
             member_id: "",

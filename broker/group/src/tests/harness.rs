@@ -197,6 +197,7 @@ impl Harness {
             ["commit", group, id, generation] => {
                 let instance = None;
                 let commit = CommitParams {
+                    connection: None,
                     owner: line.owner(),
                     identity: identity(id, generation, &instance),
                     version: i16::try_from(line.int_option("v", 8)).unwrap(),

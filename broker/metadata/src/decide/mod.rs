@@ -9,7 +9,10 @@ mod cluster;
 mod replicas;
 mod topics;
 
+pub(crate) use topics::check_name_is_free;
+
 use crate::change::{ChangeKind, MetadataChange, ProducerIdsAllocated};
+use crate::deleted::{self, eviction};
 use crate::features::MILLRACE_VERSION;
 use crate::{
     MetadataCommand, MetadataImage, MetadataLimits, MetadataOutput, MetadataRejection, Topic,
@@ -57,7 +60,11 @@ pub(super) fn decide_within(
     if let Some(tenant) = requester.as_ref().filter(|it| !it.is_administrator) {
         remote::check_tenant(image, record, &tenant.principal)?;
     }
-    let change = MetadataChange { kind, requester };
+    let change = MetadataChange {
+        evicted: eviction::make_room(image, record, limits),
+        kind,
+        requester,
+    };
     limits.check_allowance(image, &change)?;
     Ok((Some(change), output))
 }
@@ -107,6 +114,16 @@ fn change_for(
         RestoreTopic(new, remote) => return topics::create(image, new, Some(remote)),
         ChangeRemote(change) => remote::decide(image, change)?,
         DeleteTopic(id) => return topics::delete(image, id),
+        SoftDeleteTopic(request) => {
+            let record = deleted::decide_soft_deletion(image, request)?;
+            Some(ChangeKind::TopicDeleted(record))
+        }
+        PurgeTopic { id, is_kept } => Some(deleted::decide_purge(image, id, is_kept)?),
+        UndeleteTopic { id, name, replaced } => {
+            deleted::decide_undeletion(image, id, name, replaced)?
+        }
+        MeasureKeptTopics { broker, sizes } => deleted::decide_measurement(image, broker, sizes),
+        RemoveKeptTopics { topics, cause } => deleted::decide_removal(image, topics, cause),
         AddPartitions {
             id,
             total,

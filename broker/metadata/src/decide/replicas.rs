@@ -51,7 +51,7 @@ pub(super) fn move_partition(
 ) -> Result<Option<ChangeKind>, MetadataRejection> {
     let current = partition_of(image, &id, partition)?;
     let has_same_pin = image
-        .topic_by_id(&id)
+        .stored_topic(&id)
         .is_some_and(|topic| topic.is_pinned == is_pinned);
     // The only change to a reassignment in progress is to cancel it.
     let is_interfering = current.is_reassigning() && to != current.original_replicas();
@@ -126,8 +126,8 @@ fn partition_of<'a>(
     id: &Uuid,
     partition: u32,
 ) -> Result<&'a Partition, MetadataRejection> {
-    let topic = topic_of(image, id)?;
-    let partition = topic.partitions.get(partition as usize);
+    let topic = image.stored_topic(id);
+    let partition = topic.and_then(|topic| topic.partitions.get(partition as usize));
     partition.ok_or(MetadataRejection::UnknownTopic)
 }
 

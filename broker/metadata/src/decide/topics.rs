@@ -18,8 +18,11 @@ pub(super) fn create(
     new: NewTopic,
     remote: Option<Box<RemoteTopic>>,
 ) -> Result<Decision, MetadataRejection> {
-    // This is a retry whose first response was lost with the previous controller.
-    if let Some(created) = image.topic_by_id(&new.id) {
+    // This is a retry whose first response was lost with the previous controller. Only a restore
+    // can mean to create a deleted topic again.
+    if let Some(created) = image.stored_topic(&new.id)
+        && !(created.is_kept() && remote.is_some())
+    {
         return Ok((None, MetadataOutput::Topic(created.clone())));
     }
     let record = TopicRecord {
@@ -38,9 +41,12 @@ pub(super) fn delete(image: &MetadataImage, id: Uuid) -> Result<Decision, Metada
     let topic = topic_of(image, &id)?;
     topic.check_deletable()?;
 
-    let id = id.as_bytes().to_vec();
+    let record = TopicDeleted {
+        id: id.as_bytes().to_vec(),
+        ..TopicDeleted::default()
+    };
     Ok((
-        Some(ChangeKind::TopicDeleted(TopicDeleted { id })),
+        Some(ChangeKind::TopicDeleted(record)),
         MetadataOutput::Topic(topic.clone()),
     ))
 }
@@ -73,17 +79,24 @@ pub(super) fn set_pin(
     Ok((topic.is_pinned != is_pinned).then_some(change))
 }
 
+pub(crate) fn check_name_is_free(
+    image: &MetadataImage,
+    name: &str,
+) -> Result<(), MetadataRejection> {
+    if image.topics.contains_key(name) {
+        return Err(MetadataRejection::TopicExists(name.to_owned()));
+    }
+    match image.topics.colliding(name) {
+        Some(other) => Err(MetadataRejection::TopicCollides {
+            name: name.to_owned(),
+            other: other.to_owned(),
+        }),
+        None => Ok(()),
+    }
+}
+
 fn topic_record(image: &MetadataImage, new: NewTopic) -> Result<TopicRecord, MetadataRejection> {
-    if image.topics.contains_key(&new.name) {
-        return Err(MetadataRejection::TopicExists(new.name));
-    }
-    if let Some(other) = image.topics.colliding(&new.name) {
-        let other = other.to_owned();
-        return Err(MetadataRejection::TopicCollides {
-            name: new.name,
-            other,
-        });
-    }
+    check_name_is_free(image, &new.name)?;
     if new.partitions == 0 {
         let reason = "a topic must have at least 1 partition";
         return Err(MetadataRejection::InvalidPartitions(reason.to_owned()));
@@ -103,6 +116,7 @@ fn topic_record(image: &MetadataImage, new: NewTopic) -> Result<TopicRecord, Met
         configs: new.configs,
         is_pinned,
         remote: None,
+        deletion: None,
     })
 }
 

@@ -72,14 +72,10 @@ impl MetadataImage {
                 }
                 self.insert(index, Topic::from_record(record)?);
             }
-            ChangeKind::TopicDeleted(record) => {
-                if let Some(topic) =
-                    self.topics
-                        .remove(index, &decode_uuid(&record.id)?, &mut self.usage)
-                {
-                    self.note_remote_deletion(&topic, tenant.unwrap_or_default());
-                }
-            }
+            ChangeKind::TopicDeleted(record) => self.delete_topic(index, record, tenant)?,
+            ChangeKind::TopicUndeleted(record) => self.undelete_topic(index, record)?,
+            ChangeKind::KeptTopicsMeasured(record) => self.measure_kept_topics(index, record)?,
+            ChangeKind::KeptTopicsRemoved(record) => self.remove_kept_topics(index, record)?,
             ChangeKind::PartitionsAdded(record) => {
                 let added = record
                     .partitions
@@ -151,7 +147,7 @@ impl MetadataImage {
 
     /// Modifies every partition without a log entry. Only offline recovery may do this.
     pub fn amend_partitions(&mut self, mut change: impl FnMut(&mut Partition)) {
-        for id in Vec::from_iter(self.topics.values().map(|topic| topic.id)) {
+        for id in Vec::from_iter(self.topics.stored().map(|topic| topic.id)) {
             if let Some(topic) = self.topics.remove(self.version, &id, &mut self.usage) {
                 let mut topic = Arc::unwrap_or_clone(topic);
                 (0..topic.partitions.len()).for_each(|at| change(&mut topic.partitions[at]));
@@ -168,14 +164,14 @@ impl MetadataImage {
         self.topics.insert(index, topic, &mut self.usage);
     }
 
-    /// Does nothing if the topic has been deleted in the meantime.
+    /// Does nothing if the topic has been removed in the meantime.
     pub(crate) fn change_topic(
         &mut self,
         index: Index,
         id: &Uuid,
         change: impl FnOnce(&mut Topic),
     ) {
-        if let Some(mut topic) = self.topic_by_id(id).map(|topic| Topic::clone(topic)) {
+        if let Some(mut topic) = self.stored_topic(id).map(|topic| Topic::clone(topic)) {
             change(&mut topic);
             self.insert(index, topic);
         }

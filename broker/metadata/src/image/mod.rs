@@ -125,7 +125,13 @@ impl MetadataImage {
         self.topics.get(name)
     }
 
+    /// Returns a live topic. Use this for whatever clients can see.
     pub fn topic_by_id(&self, id: &Uuid) -> Option<&Arc<Topic>> {
+        self.stored_topic(id).filter(|topic| !topic.is_kept())
+    }
+
+    /// Returns a topic that has replicas, which is a live or a [kept](crate::deleted) one.
+    pub fn stored_topic(&self, id: &Uuid) -> Option<&Arc<Topic>> {
         self.topics.by_id(id)
     }
 

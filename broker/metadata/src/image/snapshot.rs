@@ -25,7 +25,7 @@ impl MetadataImage {
                 .values()
                 .map(|broker| broker.record())
                 .collect(),
-            topics: self.topics.values().map(|topic| topic.record()).collect(),
+            topics: self.topics.stored().map(|topic| topic.record()).collect(),
             configs: configs.collect(),
             next_producer_id: self.next_producer_id,
             next_group: self.next_group,

@@ -2,6 +2,7 @@
 
 use super::{Partition, decode_uuid};
 use crate::change::TopicRecord;
+use crate::deleted::Deletion;
 use crate::remote::RemoteTopic;
 use crate::{ChunkedVec, MetadataFault};
 use serde::{Deserialize, Serialize};
@@ -22,6 +23,9 @@ pub struct Topic {
     /// Present once the topic may have objects in tiered storage.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub remote: Option<Arc<RemoteTopic>>,
+    /// Present while the topic is deleted, but kept. See [`crate::deleted`].
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub deletion: Option<Arc<Deletion>>,
 }
 
 impl Topic {
@@ -37,6 +41,7 @@ impl Topic {
             configs: record.configs.clone(),
             is_pinned: record.is_pinned,
             remote: record.remote.clone().map(Arc::from),
+            deletion: record.deletion.clone().map(Arc::from),
         })
     }
 
@@ -48,6 +53,7 @@ impl Topic {
             configs: self.configs.clone(),
             is_pinned: self.is_pinned,
             remote: self.remote.as_deref().cloned().map(Box::new),
+            deletion: self.deletion.as_deref().cloned().map(Box::new),
         }
     }
 

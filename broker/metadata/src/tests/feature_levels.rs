@@ -145,7 +145,7 @@ fn replica_stops_at_a_level_that_its_release_does_not_support() {
         let mut entry = Entry::default();
         entry.data = MetadataChange {
             kind,
-            requester: None,
+            ..MetadataChange::default()
         }
         .encode_to_vec()
         .into();

@@ -147,7 +147,7 @@ impl RemoteStorage {
         loop {
             let is_restoring = || {
                 let image = self.metadata.image();
-                image.topics.values().any(|topic| topic.restore().is_some())
+                image.topics.stored().any(|topic| topic.restore().is_some())
             };
             let growth = self.replicas.engine().log_growth_steps();
             let is_due = scanned_at.is_none_or(|at| at.elapsed() >= self.task_interval());
@@ -169,7 +169,7 @@ impl RemoteStorage {
         let mut totals = LeaderTotals::default();
         let mut problems = (None, 0);
         let hosted = self.replicas.hosted();
-        for topic in hosted.topics.values() {
+        for topic in hosted.stored() {
             let uses_bucket = self.uses_bucket(topic);
             for (index, handle) in (0..).zip(&topic.partitions) {
                 tokio::task::coop::consume_budget().await;
@@ -259,7 +259,7 @@ impl Pass {
         // deleted.
         let exists = || {
             let image = self.storage.metadata.image();
-            image.topic_by_id(&self.topic.topic.id).is_some() && self.positions().is_ok()
+            image.stored_topic(&self.topic.topic.id).is_some() && self.positions().is_ok()
         };
         let failure = result.err().filter(|_| exists());
 
@@ -282,7 +282,7 @@ impl Pass {
             let swept = Box::pin(self.sweep_if_due()).await;
             let current = self.storage.replicas.hosted();
             let is_unchanged = current
-                .topic_by_id(&self.topic.topic.id)
+                .stored_topic(&self.topic.topic.id)
                 .is_some_and(|it| it.config == self.topic.config);
             let result = expired.and(swept).and(self.check_cleanup_policy());
             if !(uploaded? && is_unchanged) {
@@ -343,7 +343,7 @@ impl Pass {
             let changed = self.storage.change_metadata(change).await;
             let image = self.storage.metadata.image();
             // It is no failure if the topic has just been deleted.
-            if image.topic_by_id(&self.topic.topic.id).is_some() {
+            if image.stored_topic(&self.topic.topic.id).is_some() {
                 changed?;
             }
         }
@@ -384,6 +384,6 @@ pub(crate) fn current_manifest(
 }
 
 fn recorded_directory(image: &MetadataImage, topic: &Topic, index: u32) -> Option<String> {
-    let remote = image.topic_by_id(&topic.id)?.remote.as_ref()?;
+    let remote = image.stored_topic(&topic.id)?.remote.as_ref()?;
     Some(format!("{}/{index}", remote.directory))
 }

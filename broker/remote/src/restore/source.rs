@@ -174,8 +174,13 @@ impl Source {
                 .iter()
                 .filter(|it| it.name == name)
                 .map(SourceTopic::deleted);
-            let current = image
-                .topic(name)
+            let mut kept =
+                Vec::from_iter(image.topics.kept().filter(|(topic, _)| topic.name == name));
+            kept.sort_by_key(|(_, deletion)| deletion.version);
+            let current = kept
+                .into_iter()
+                .map(|(topic, _)| topic)
+                .chain(image.topic(name))
                 .filter(|topic| topic.remote.is_some())
                 .map(|topic| SourceTopic::of(&image, topic));
             for topic in deleted.chain(current).rev() {

@@ -277,8 +277,16 @@ fn topics(families: &mut Vec<MetricFamily>, broker: &Broker) {
     ];
     let series =
         |(label, count): (&str, u64)| (vec![label.to_owned()], MetricValue::Integer(count));
+    let image = broker.metadata.image();
+    let kept_sizes = image
+        .topics
+        .kept()
+        .filter_map(|(_, deletion)| deletion.size);
+    let kept_bytes = kept_sizes.map(|size| size.bytes).sum();
     families.extend([
-        MetricFamily::single(&table::TOPICS, broker.metadata.image().topics.len() as u64),
+        MetricFamily::single(&table::TOPICS, image.topics.len() as u64),
+        MetricFamily::single(&table::DELETED_TOPICS, image.topics.kept_count() as u64),
+        MetricFamily::single(&table::DELETED_TOPIC_BYTES, kept_bytes),
         MetricFamily::new(&table::PARTITIONS, by_state.map(series)),
         MetricFamily::new(&table::TOPIC_PARTITIONS, by_label.into_iter().map(series)),
     ]);

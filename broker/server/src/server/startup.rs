@@ -166,6 +166,7 @@ impl Server {
             .wait_for_leaders(tokio::time::Instant::now() + STARTUP_LEADER_WAIT)
             .await;
         replicas.cluster().spawn_balancer(config.clone());
+        replicas.spawn_kept_topics_task(config.clone());
 
         let total_plan = plan;
         let plan = memory::local_plan(&config);

@@ -472,6 +472,7 @@ async fn offset_of_an_unknown_topic_is_an_error_until_the_metadata_is_confirmed(
 
     // Store the offset of a topic whose deletion the coordinator has missed.
     let params = CommitParams {
+        connection: None,
         identity: Committer {
             member_id: "",
             instance_id: None,

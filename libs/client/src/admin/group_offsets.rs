@@ -6,7 +6,7 @@
 use super::groups::{group_id, missing_group_result};
 use crate::client::{Client, topic_name};
 use crate::connection::Connection;
-use crate::coordinator::CoordinatorConnection;
+use crate::coordinator::{CoordinatorConnection, CoordinatorType};
 use crate::wire::messages::offset_commit_request::{
     OffsetCommitRequestPartition, OffsetCommitRequestTopic,
 };
@@ -115,6 +115,25 @@ impl Client {
                 commit_offsets(&connection, group, &Committer::default(), offsets).await
             },
         )
+        .await
+    }
+
+    /// Like [`Client::alter_group_offsets`], on a connection of its own. Millrace saves the offsets that
+    /// another connection has committed, so each reset can be undone by itself.
+    pub async fn reset_group_offsets(
+        &self,
+        group: &str,
+        offsets: &BTreeMap<TopicPartition, CommittedOffset>,
+    ) -> Result<PartitionResults, Error> {
+        if offsets.is_empty() {
+            return Ok(PartitionResults::new());
+        }
+        self.retry("alterConsumerGroupOffsets", || async {
+            let coordinator =
+                CoordinatorConnection::new(self.clone(), CoordinatorType::Group, group.to_owned());
+            let connection = coordinator.connection().await?;
+            commit_offsets(&connection, group, &Committer::default(), offsets).await
+        })
         .await
     }
 

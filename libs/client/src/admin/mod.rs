@@ -29,6 +29,7 @@ mod streams_groups;
 mod tests;
 mod topics;
 mod transactions;
+mod undo;
 
 pub use acl_types::{
     AclBinding, AclEntry, AclFilter, AclOperation, AclPermission, AclResourceType, PatternType,
@@ -60,6 +61,7 @@ pub use streams_groups::{
 };
 pub use topics::{NewPartitions, NewTopic, TopicRef};
 pub use transactions::{DescribedTransaction, ListedTransaction, TransactionFilter};
+pub use undo::{DeletedTopic, DeletedTopics, OffsetSave, SaveCause};
 
 use crate::Error;
 use crate::client::{Client, TopicSelection};

@@ -44,7 +44,12 @@ settings! {
         "The longest time that a record stays in any file of a running broker after compaction or \
          a deletion has removed it. After retention, it may stay longer by the smaller of \
          segment.ms and an eighth of the retention time. Strays, salvage files and offline replicas \
-         are exempt. A shorter delay causes more disk writes.";
+         are exempt. With the default, the time for a deleted topic begins when it is no longer \
+         kept. A shorter delay causes more disk writes.";
+    "millrace.deleted.topic.retention.ms", Long, "86400000", AtLeast(0), Medium, ClusterWide, Supported,
+        "How long a deleted topic is kept, so that it can be undeleted. It is removed earlier if \
+         live topics need its space. With 0, no topic is kept. If millrace.erase.delay.ms is set, \
+         a topic is kept for at most a third of that time.";
     "millrace.metadata.max.bytes", Long, "-1", BetweenOr(1_048_576, 1_073_741_824, -1), Medium, ReadOnly, Supported,
         "The limit on the estimated memory for topics, configs and quotas, which every broker \
          holds. Changes that would grow them further are rejected. With -1, it is a sixteenth of \

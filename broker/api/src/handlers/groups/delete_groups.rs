@@ -1,6 +1,8 @@
 //! DeleteGroups: deletes empty groups and their committed offsets or delivery state.
 
 use crate::{Reply, RequestContext, text};
+use millrace_group::saves::SaveCause;
+use millrace_group::state_machine::OffsetChange;
 use millrace_metadata::acls::{Operation, ResourceType};
 use millrace_wire::ErrorCode;
 use millrace_wire::messages::delete_groups_response::DeletableGroupResult;
@@ -30,11 +32,20 @@ pub async fn handle(
 
 async fn delete(ctx: &RequestContext, id: &GroupId) -> Result<(), ErrorCode> {
     ctx.authorize(Operation::Delete, ResourceType::Group, id)?;
+    let owner = ctx.state_owner();
+    let share_starts = ctx
+        .broker
+        .groups
+        .idle_share_starts(&owner, id, |_| true)
+        .await?;
+
+    let change = OffsetChange::new(SaveCause::GroupDeleted, owner.name());
     let has_share_state = ctx
         .change_group(
             id,
-            |groups, _, effects| {
-                groups.delete(effects, id)?;
+            |groups, now, effects| {
+                groups.delete_on_request(now, effects, id, owner.name())?;
+                groups.save_share_offsets(now, effects, id, change, &share_starts);
                 Ok(groups.share_group(id).is_ok())
             },
             |_| "delete".to_owned(),

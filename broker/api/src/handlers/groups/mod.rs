@@ -8,6 +8,7 @@ pub(crate) mod consumer_group_heartbeat;
 pub(crate) mod delete_groups;
 pub(crate) mod describe_group_activity;
 pub(crate) mod describe_groups;
+pub(crate) mod describe_saved_offsets;
 pub(crate) mod find_coordinator;
 pub(crate) mod heartbeat;
 pub(crate) mod helpers;

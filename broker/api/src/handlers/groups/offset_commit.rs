@@ -4,14 +4,18 @@ use super::helpers::{code, optional_name, resolve_topic};
 use crate::{Reply, RequestContext};
 use millrace_coordinator::coordinator::Coordinator;
 use millrace_group::classic::MemberIdentity;
+use millrace_group::effects::Effects;
+use millrace_group::offsets::ConnectionId;
 use millrace_group::state_machine::{CommitParams, CommitPartition, GroupStateMachine};
-use millrace_metadata::acls::Operation;
+use millrace_metadata::acls::{Operation, ResourceType};
 use millrace_wire::ErrorCode;
+use millrace_wire::group_records::GroupRecord;
 use millrace_wire::messages::offset_commit_response::{
     OffsetCommitResponsePartition, OffsetCommitResponseTopic,
 };
 use millrace_wire::messages::{OffsetCommitRequest, OffsetCommitResponse, StrBytes};
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
+use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 
 /// The first version that identifies topics by ID.
 const FIRST_VERSION_WITH_TOPIC_IDS: i16 = 10;
@@ -106,6 +110,7 @@ async fn commit(
     let coordinator = ctx.broker.groups.coordinator_for(group).await?;
     admit(ctx, &coordinator, group, &partitions).await?;
     let commit = CommitParams {
+        connection: Some(connection_id(ctx)),
         owner: ctx.state_owner().name().clone(),
         identity: MemberIdentity {
             member_id: &request.member_id,
@@ -116,9 +121,42 @@ async fn commit(
         retention_ms: request.retention_time_ms,
         partitions,
     };
-    coordinator
-        .step(|state_machine, now, effects| state_machine.commit(now, effects, group, commit))
-        .await?
+
+    // A commit that causes a save is a reset, which belongs in the audit log.
+    let mut started = None;
+    let result = coordinator.step(|state_machine, now, effects| {
+        let results = state_machine.commit(now, effects, group, commit)?;
+        if effects.has_save() {
+            let description = describe_reset(effects);
+            started = Some(ctx.start_change(ResourceType::Group, group, &description));
+        }
+        Ok(results)
+    });
+    let result = result.await.flatten();
+    if let Some(started) = started {
+        started.finish(result.as_ref().err().copied());
+    }
+    result
+}
+
+/// No two open connections of a listener have the same client address.
+fn connection_id(ctx: &RequestContext) -> ConnectionId {
+    let mut hasher = DefaultHasher::new();
+    (&ctx.caller.listener, ctx.caller.address).hash(&mut hasher);
+    ConnectionId::new(hasher.finish()).unwrap_or(ConnectionId::MIN)
+}
+
+fn describe_reset(effects: &Effects) -> String {
+    let mut offsets: BTreeMap<&str, BTreeMap<i32, i64>> = BTreeMap::new();
+    for record in &effects.records {
+        if let GroupRecord::OffsetCommit(key, Some(value)) = record {
+            offsets
+                .entry(&key.topic)
+                .or_default()
+                .insert(key.partition, value.offset);
+        }
+    }
+    format!("set the offsets {offsets:?}")
 }
 
 /// Reserves memory for the records of a commit, and checks that its offsets fit in the memory for

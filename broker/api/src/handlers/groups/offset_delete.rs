@@ -72,9 +72,12 @@ async fn delete(
         }
         format!("delete the offsets of {deleted:?}")
     };
+    let owner = ctx.state_owner();
     ctx.change_group(
         group,
-        |groups, _, effects| groups.delete_offsets(effects, group, partitions),
+        |groups, now, effects| {
+            groups.delete_offsets_on_request(now, effects, group, owner.name(), partitions)
+        },
         describe,
     )
     .await

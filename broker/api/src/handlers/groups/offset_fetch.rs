@@ -125,7 +125,7 @@ async fn fetch(
 ) -> OffsetFetchResponseGroup {
     let by_id = ctx.version >= FIRST_VERSION_WITH_TOPIC_IDS;
     let mut response = OffsetFetchResponseGroup::default().with_group_id(request.group_id.clone());
-    let (mut committed, pending) = match committed(ctx, request, require_stable).await {
+    let (mut committed, pending) = match committed(ctx, request, require_stable, is_current).await {
         Ok(committed) => committed,
         Err(error) => {
             // Java clients before 4.0 rediscover the coordinator only on NOT_COORDINATOR, and treat
@@ -235,10 +235,21 @@ async fn committed(
     ctx: &RequestContext,
     request: &OffsetFetchRequestGroup,
     require_stable: bool,
+    is_current: &OnceCell<bool>,
 ) -> Result<(OffsetsByTopic, BTreeSet<(Name, i32)>), ErrorCode> {
     let group = request.group_id.as_str();
     ctx.authorize(Operation::Describe, ResourceType::Group, group)?;
-    let coordinator = ctx.broker.groups.coordinator_for(group).await?;
+    let mut coordinator = ctx.broker.groups.coordinator_for(group).await?;
+
+    // One of the group's deleted topics may just have been undeleted. A response without its offsets
+    // would reset the consumers.
+    if coordinator.inspect(|groups| groups.saves().deleted_topics(group).next().is_some()) {
+        if *is_current.get_or_init(|| ctx.hosted_topics_barrier()).await {
+            coordinator = ctx.broker.groups.coordinator_for(group).await?;
+        } else if names_unknown_topic(ctx, request) {
+            return Err(ErrorCode::CoordinatorLoadInProgress);
+        }
+    }
 
     let hosting = ctx.broker.replicas.hosted();
     let by_id = ctx.version >= FIRST_VERSION_WITH_TOPIC_IDS;
@@ -277,6 +288,16 @@ async fn committed(
         fetched.map(|topics| (topics.map(copy).unwrap_or_default(), pending))
     });
     fetched.await?
+}
+
+fn names_unknown_topic(ctx: &RequestContext, request: &OffsetFetchRequestGroup) -> bool {
+    let hosting = ctx.broker.replicas.hosted();
+    let by_id = ctx.version >= FIRST_VERSION_WITH_TOPIC_IDS;
+    request
+        .topics
+        .iter()
+        .flatten()
+        .any(|topic| resolve_topic(&hosting, &topic.name, &topic.topic_id, by_id).is_err())
 }
 
 /// Returns the offsets of one topic. `seen` holds the partitions that the response already lists,

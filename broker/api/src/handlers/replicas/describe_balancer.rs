@@ -100,7 +100,7 @@ fn vote_blocker(report: &BalancerReport, id: BrokerId) -> Option<String> {
 
 fn planned_move(image: &MetadataImage, planned: &Move) -> Option<BalancerMove> {
     let mut entry = BalancerMove::default();
-    entry.topic = text(&*image.topic_by_id(&planned.topic_id)?.name);
+    entry.topic = text(&*image.stored_topic(&planned.topic_id)?.name);
     entry.partition = count(planned.partition);
     entry.replicas = planned.from.clone();
     entry.target_replicas = planned.to.clone();

@@ -6,7 +6,9 @@ use crate::handlers::groups::helpers::{
 };
 use crate::{Reply, RequestContext};
 use millrace_group::GroupRejection;
+use millrace_group::saves::SaveCause;
 use millrace_group::share::PartitionId;
+use millrace_group::state_machine::OffsetChange;
 use millrace_metadata::acls::{Operation, ResourceType};
 use millrace_wire::ErrorCode;
 use millrace_wire::messages::alter_share_group_offsets_response::{
@@ -68,15 +70,26 @@ async fn alter(
         .await
         .map_err(admission_rejection)?;
 
+    // Save the start offsets that change, so that a repeated request does not hide its first save.
+    let is_reset = |partition: PartitionId| offsets.contains_key(&partition);
+    let mut starts = ctx
+        .broker
+        .groups
+        .idle_share_starts(&owner, group, is_reset)
+        .await?;
+    starts.retain(|partition, start| offsets[partition] != *start);
+
+    let change = OffsetChange::new(SaveCause::Reset, owner.name());
     ctx.change_group(
         group,
         |groups, now, effects| {
-            groups.reset_share_offsets(now, effects, group, owner.name(), &offsets)
+            groups.reset_share_offsets(now, effects, group, owner.name(), &offsets)?;
+            groups.save_share_offsets(now, effects, group, change, &starts);
+            Ok(())
         },
         |_| format!("set the start offsets {by_name:?}"),
     )
     .await?;
-    let is_reset = |partition: PartitionId| offsets.contains_key(&partition);
     match ctx.broker.groups.await_share_changes(group, is_reset).await {
         Ok(()) => Ok(responses),
         Err(error @ ErrorCode::PolicyViolation) => {

@@ -4,6 +4,9 @@
 use crate::handlers::groups::helpers::require_group_id;
 use crate::request::denied::Denied;
 use crate::{Reply, RequestContext};
+use millrace_group::saves::SaveCause;
+use millrace_group::share::PartitionId;
+use millrace_group::state_machine::OffsetChange;
 use millrace_metadata::acls::Operation;
 use millrace_wire::ErrorCode;
 use millrace_wire::messages::delete_share_group_offsets_response::DeleteShareGroupOffsetsResponseTopic as ResponseTopic;
@@ -79,10 +82,24 @@ async fn delete(
             .collect();
         format!("delete the offsets of {names:?}")
     };
+
+    let owner = ctx.state_owner();
+    let is_selected = |partition: PartitionId| topics.contains(&partition.topic);
+    let starts = ctx
+        .broker
+        .groups
+        .idle_share_starts(&owner, group, is_selected)
+        .await?;
+
+    let change = OffsetChange::new(SaveCause::OffsetsDeleted, owner.name());
     let deleted = ctx
         .change_group(
             group,
-            |groups, now, effects| groups.delete_share_offsets(now, effects, group, topics),
+            |groups, now, effects| {
+                let deleted = groups.delete_share_offsets(now, effects, group, topics)?;
+                groups.save_share_offsets(now, effects, group, change, &starts);
+                Ok(deleted)
+            },
             describe,
         )
         .await?;

@@ -1,11 +1,14 @@
-//! DeleteTopics: deletes topics by name or, since version 6, by ID.
+//! DeleteTopics: deletes topics by name or, since version 6, by ID. They are kept for a while, in
+//! which they can be undeleted.
 
 use crate::handlers::configs::alter::config_mutations;
 use crate::request::duplicates::duplicates;
 use crate::{Reply, RequestContext, code, text};
 use futures_util::future::join_all;
 use millrace_metadata::acls::{Operation, ResourceType};
+use millrace_metadata::deleted::SoftDeletion;
 use millrace_metadata::{ConfigResource, MetadataCommand};
+use millrace_process::clock;
 use millrace_serving::ApiError;
 use millrace_wire::ErrorCode;
 use millrace_wire::messages::delete_topics_request::DeleteTopicState;
@@ -33,11 +36,7 @@ pub async fn handle(
     }));
     let mut response = DeleteTopicsResponse::default();
 
-    // Kafka reads only the controller's setting. A deletion cannot be undone, so a broker that is
-    // configured to refuse it does so too. The copy of the controller's setting may be outdated,
-    // so the controller checks each deletion again.
-    let controller = ctx.broker.metadata.controller_settings();
-    if !controller.delete_topic_enable || !ctx.broker.config().delete_topic_enable {
+    if check_deletion_is_enabled(ctx).is_err() {
         let error = disabled_error(ctx.version);
         let reject = |topic| result(topic, Err(ApiError::new(error, ""))).with_error_message(None);
         response.responses = requested.into_iter().map(reject).collect();
@@ -58,6 +57,26 @@ pub async fn handle(
     Reply::Response(response)
 }
 
+/// Kafka reads only the controller's setting. Here, a broker that is configured to refuse deletions
+/// does so too. The copy of the controller's setting may be outdated, so the controller checks each
+/// deletion again.
+pub(super) fn check_deletion_is_enabled(ctx: &RequestContext) -> Result<(), ErrorCode> {
+    let controller = ctx.broker.metadata.controller_settings();
+    if controller.delete_topic_enable && ctx.broker.config().delete_topic_enable {
+        Ok(())
+    } else {
+        Err(ErrorCode::TopicDeletionDisabled)
+    }
+}
+
+pub(super) fn soft_deletion(ctx: &RequestContext, id: Uuid) -> SoftDeletion {
+    SoftDeletion {
+        id,
+        principal: ctx.caller.access.principal().as_str().to_owned(),
+        now_ms: clock::now_ms(),
+    }
+}
+
 async fn delete(ctx: &RequestContext, id: Uuid, deadline: Instant) -> Result<(), ApiError> {
     let image = ctx.broker.metadata.image();
     let mut mutations = image
@@ -70,7 +89,13 @@ async fn delete(ctx: &RequestContext, id: Uuid, deadline: Instant) -> Result<(),
         mutations += config_mutations(ctx, sizes.sum()) as usize;
     }
     ctx.charge_mutations(mutations, FIRST_STRICT_QUOTA_VERSION)?;
-    ctx.change_metadata(MetadataCommand::DeleteTopic(id), deadline)
+
+    let command = if ctx.broker.config().kept_topic_lifetime_ms() > 0 {
+        MetadataCommand::SoftDeleteTopic(soft_deletion(ctx, id))
+    } else {
+        MetadataCommand::DeleteTopic(id)
+    };
+    ctx.change_metadata(command, deadline)
         .await
         .map(drop)
         .map_err(|error| match error.code {

@@ -8,4 +8,7 @@ pub(crate) mod creation;
 pub(crate) mod delete_topics;
 pub(crate) mod describe_topic_partitions;
 pub(crate) mod describe_topic_traffic;
+pub(crate) mod list_deleted_topics;
 pub(crate) mod metadata;
+pub(crate) mod purge_topic;
+pub(crate) mod undelete_topic;

@@ -5,7 +5,7 @@ use crate::handlers::groups::find_coordinator::coordinator_topic;
 use crate::{Reply, RequestContext, code};
 use millrace_coordinator::OFFSETS_TOPIC;
 use millrace_group::placement::partition_of;
-use millrace_transaction::{Partitions, Rejection};
+use millrace_transaction::{Partitions, Rejection, TopicIds};
 use millrace_wire::messages::{AddOffsetsToTxnRequest, AddOffsetsToTxnResponse};
 
 pub async fn handle(
@@ -32,6 +32,7 @@ async fn add(ctx: &RequestContext, request: &AddOffsetsToTxnRequest) -> Result<i
             &request.transactional_id,
             producer,
             &partitions,
+            &TopicIds::new(),
         )
         .await
 }

@@ -5,7 +5,7 @@ use super::helpers::{self, FIRST_VERSION_WITH_PRODUCER_FENCED};
 use crate::{Reply, RequestContext, code};
 use millrace_metadata::acls::{Operation, ResourceType};
 use millrace_metadata::is_internal;
-use millrace_transaction::{Partitions, ProducerEpoch};
+use millrace_transaction::{Partitions, ProducerEpoch, TopicIds};
 use millrace_wire::ErrorCode;
 use millrace_wire::messages::add_partitions_to_txn_request::AddPartitionsToTxnTopic;
 use millrace_wire::messages::add_partitions_to_txn_response::{
@@ -108,6 +108,12 @@ async fn add(
             .extend(&topic.partitions);
     }
 
+    let topic_ids = TopicIds::from_iter(
+        partitions
+            .keys()
+            .filter_map(|name| Some((name.clone(), [image.topic(name)?.id].into()))),
+    );
+
     let coordinators = &ctx.broker.transactions;
     let missing = if verify_only {
         coordinators
@@ -115,7 +121,7 @@ async fn add(
             .await
     } else {
         coordinators
-            .add_partitions(&ctx.state_owner(), id, producer, &partitions)
+            .add_partitions(&ctx.state_owner(), id, producer, &partitions, &topic_ids)
             .await
             .map(|_| Partitions::new())
     };

@@ -103,16 +103,14 @@ async fn commit(
         .topic(OFFSETS_TOPIC)
         .ok_or(ErrorCode::NotCoordinator)?;
     let index = partition_of(group, topic.partitions.len());
-    let view = topic
-        .partition(index)
-        .ok_or(ErrorCode::NotCoordinator)?
-        .view();
+    let handle = topic.partition(index).ok_or(ErrorCode::NotCoordinator)?;
     broker
         .transactions
-        .verify(&owner, &write, &[(OFFSETS_TOPIC, index, view)])
+        .verify(&owner, &write, &[(&*topic.topic, index, handle)])
         .await[0]?;
 
     let commit = CommitParams {
+        connection: None,
         owner: owner.name().clone(),
         identity: MemberIdentity {
             member_id: &request.member_id,

@@ -70,17 +70,17 @@ async fn write(
     let producer = marker.producer.id;
     let change = format!("{verb} the transaction of producer {producer} in partition {index}");
     let hosting = ctx.broker.replicas.hosted();
-    if !hosting
+    let Some(hosted) = hosting
         .topic(topic)
-        .is_some_and(|topic| topic.has_partition(index))
-    {
+        .filter(|hosted| hosted.has_partition(index))
+    else {
         let error = ErrorCode::UnknownTopicOrPartition;
         ctx.audit_rejection(ResourceType::Topic, topic, &change, error);
         return Err(error);
-    }
+    };
     let started = ctx.start_change(ResourceType::Topic, topic, &change);
     let write = ctx.broker.transactions.write_marker(
-        topic,
+        hosted,
         index,
         marker,
         coordinator_epoch,

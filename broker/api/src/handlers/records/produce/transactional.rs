@@ -160,7 +160,7 @@ impl TransactionalAppends {
                 .iter()
                 .map(|(it, _)| {
                     let replica = &it.leader_replica;
-                    (&*replica.topic.topic.name, it.index, replica.handle.view())
+                    (&*replica.topic.topic, it.index, &replica.handle)
                 })
                 .collect();
             let results = broker.transactions.verify(&owner, &write, &leaders).await;

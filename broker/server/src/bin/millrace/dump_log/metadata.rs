@@ -4,8 +4,9 @@ use millrace_common::entry::SnapshotHeader;
 use millrace_metadata::acls::AclRecord;
 use millrace_metadata::change::{
     BrokerRecord, ChangeKind, ConfigsChanged, EndpointRecord, MetadataChange, MetadataSnapshot,
-    PartitionElected, PartitionRecord, ResourceRecord, TopicReplicas,
+    PartitionElected, PartitionRecord, ResourceRecord, TopicDeleted, TopicReplicas,
 };
+use millrace_metadata::deleted::KeptTopicsRemoved;
 use millrace_metadata::{EntityQuotas, QuotaNameRecord, ScramRecord};
 use millrace_wire::uuid::{self, Uuid};
 use prost::Message as _;
@@ -40,7 +41,23 @@ pub fn to_json(change: &MetadataChange) -> Value {
                 "configs": record.configs,
             }),
         ),
-        ChangeKind::TopicDeleted(record) => ("TopicDeleted", json!({ "topicId": id(&record.id) })),
+        ChangeKind::TopicDeleted(record) => ("TopicDeleted", deletion(record)),
+        ChangeKind::TopicUndeleted(record) => (
+            "TopicUndeleted",
+            json!({
+                "topicId": id(&record.id),
+                "name": record.name,
+                "replaced": record.replaced.as_ref().map(deletion),
+            }),
+        ),
+        ChangeKind::KeptTopicsMeasured(record) => {
+            let topics = record.topics.iter();
+            let sizes =
+                topics.map(|topic| json!({ "topicId": id(&topic.id), "bytes": topic.size.bytes }));
+            let data = json!({ "brokerId": record.broker, "topics": Vec::from_iter(sizes) });
+            ("KeptTopicsMeasured", data)
+        }
+        ChangeKind::KeptTopicsRemoved(record) => ("KeptTopicsRemoved", removal(record)),
         ChangeKind::PartitionsAdded(record) => (
             "PartitionsAdded",
             json!({ "topicId": id(&record.id), "partitions": partitions(&record.partitions) }),
@@ -136,10 +153,26 @@ pub fn to_json(change: &MetadataChange) -> Value {
     };
 
     let mut json = json!({ "type": name, "data": data });
+    if let Some(evicted) = &change.evicted {
+        json["evicted"] = removal(evicted);
+    }
     if let Some(requester) = &change.requester {
         json["principal"] = json!(requester.principal);
     }
     json
+}
+
+fn deletion(record: &TopicDeleted) -> Value {
+    json!({
+        "topicId": id(&record.id),
+        "isKept": record.deletion.is_some(),
+        "isPurge": record.is_purge,
+    })
+}
+
+fn removal(record: &KeptTopicsRemoved) -> Value {
+    let ids = Vec::from_iter(record.ids.iter().map(|topic| id(topic)));
+    json!({ "topicIds": ids, "cause": format!("{:?}", record.cause()) })
 }
 
 fn broker(record: &BrokerRecord) -> Value {

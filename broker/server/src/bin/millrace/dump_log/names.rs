@@ -122,7 +122,7 @@ mod tests {
         let mut entry = Entry::default();
         entry.data = MetadataChange {
             kind: Some(kind),
-            requester: None,
+            ..MetadataChange::default()
         }
         .encode_to_vec()
         .into();

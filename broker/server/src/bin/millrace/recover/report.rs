@@ -60,7 +60,7 @@ impl BrokerReport {
                     .collect(),
                 fenced_replicas: image.fenced_replicas.clone(),
                 rewind_term: image.last_rewind.term,
-                topics: image.topics.values().cloned().collect(),
+                topics: image.topics.stored().cloned().collect(),
             },
             ..BrokerReport::default()
         };
