@@ -112,7 +112,8 @@ impl GroupCoordinators {
         id: &str,
         is_selected: impl Fn(PartitionId) -> bool,
     ) -> Result<BTreeMap<PartitionId, i64>, ErrorCode> {
-        let catalog = self.catalog();
+        // A kept topic counts, because its start offsets are lost with the group.
+        let hosted = self.replicas.hosted();
         let partitions = self.coordinator_for(id).await?.inspect(|groups| {
             let group = groups
                 .share_group(id)
@@ -121,7 +122,7 @@ impl GroupCoordinators {
             let ready = group.into_iter().flat_map(|group| group.ready_partitions());
             ready
                 .filter(|partition| {
-                    is_selected(*partition) && catalog.topic_by_id(&partition.topic).is_some()
+                    is_selected(*partition) && hosted.stored_topic(&partition.topic).is_some()
                 })
                 .collect()
         });

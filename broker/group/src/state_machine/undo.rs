@@ -50,9 +50,14 @@ impl GroupStateMachine {
         principal: &Name,
     ) -> Result<(), ErrorCode> {
         let topics = self.offsets.for_group(group).into_iter().flatten();
-        let before = topics
-            .flat_map(|(_, partitions)| partitions.clone())
-            .collect();
+        let mut before = Vec::from_iter(topics.flat_map(|(_, partitions)| partitions.clone()));
+
+        // A wrong clean-up deletes the topics and then their groups, and both can be undone.
+        for topic in self.saves.deleted_topics(group) {
+            let set_aside = self.saves.get(group, SaveKey::DeletedTopic(topic));
+            let offsets = set_aside.into_iter().flat_map(|save| save.offsets.clone());
+            before.extend(offsets.map(|((_, partition), committed)| (partition, committed)));
+        }
 
         let mut deletion = Effects::default();
         self.delete(&mut deletion, group)?;
