@@ -76,6 +76,13 @@ pub fn topics() -> ArgValueCandidates {
     })
 }
 
+pub fn deleted_topics() -> ArgValueCandidates {
+    from_cluster(async |session| {
+        let deleted = session.kafka().await?.list_deleted_topics().await?;
+        Ok(deleted.topics.into_iter().map(|topic| topic.name).collect())
+    })
+}
+
 pub fn groups() -> ArgValueCandidates {
     from_cluster(async |session| {
         let groups = session

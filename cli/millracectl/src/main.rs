@@ -42,7 +42,7 @@ struct Cli {
 
 #[derive(Subcommand)]
 enum Command {
-    /// List, create, describe, change and delete topics.
+    /// List, create, describe, change, delete and undelete topics.
     #[command(subcommand, alias = "topics")]
     Topic(topic::Command),
     /// Write one record for each line of standard input.

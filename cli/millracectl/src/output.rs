@@ -75,6 +75,16 @@ pub fn escape(text: &str) -> String {
     escaped
 }
 
+/// Quotes a word of a command that the user may paste. Any client can choose a group's name.
+pub fn quote_for_shell(word: &str) -> String {
+    let is_plain = |character: char| character.is_alphanumeric() || "._-@/:,".contains(character);
+    if !word.is_empty() && word.chars().all(is_plain) {
+        word.to_owned()
+    } else {
+        format!("'{}'", escape(word).replace('\'', r"'\''"))
+    }
+}
+
 fn escape_lines(text: &str) -> String {
     Vec::from_iter(text.lines().map(|line| escape(&line.replace('\t', "    ")))).join("\n")
 }

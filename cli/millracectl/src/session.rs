@@ -10,6 +10,7 @@ use millrace_client::{Client, TopicSelection};
 use std::cell::OnceCell;
 use std::fmt::Display;
 use std::io::{self, IsTerminal as _};
+use std::path::Path;
 
 #[derive(Args)]
 #[command(next_help_heading = "Global options")]
@@ -103,6 +104,39 @@ impl Session {
     pub fn preview(&self, change: &Value) {
         if !self.yes {
             output::note(output::for_people(change));
+        }
+    }
+
+    /// Returns a command about the topic or group `name`, for the user to paste into a shell. It
+    /// names this session's cluster, because another context may be the current one by then.
+    pub fn command_line(&self, command: &str, name: &str, option: &str) -> String {
+        let connection = &self.connection;
+        let context = self
+            .settings
+            .get()
+            .and_then(|settings| settings.context.as_deref());
+        let file = connection
+            .command_config
+            .as_deref()
+            .map(Path::to_string_lossy);
+        let cluster_options = [
+            ("--context", context),
+            ("--bootstrap-server", connection.bootstrap_server.as_deref()),
+            ("--command-config", file.as_deref()),
+        ];
+
+        let mut line = "millracectl".to_owned();
+        for (flag, value) in cluster_options {
+            if let Some(value) = value {
+                line += &format!(" {flag} {}", output::quote_for_shell(value));
+            }
+        }
+
+        let quoted = output::quote_for_shell(name);
+        if name.starts_with('-') {
+            format!("{line} {command} {option} -- {quoted}")
+        } else {
+            format!("{line} {command} {quoted} {option}")
         }
     }
 

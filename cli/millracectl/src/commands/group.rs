@@ -1,7 +1,7 @@
 //! `millracectl group`.
 
 use super::group_activity::{self, LagSeconds};
-use super::{Gaps, ask_coordinators, configs, setting_rows, topic};
+use super::{Gaps, ask_coordinators, configs, group_undo, setting_rows, topic};
 use crate::output::{self, Value, fields, to_value};
 use crate::session::Session;
 use crate::{completion, input};
@@ -61,7 +61,13 @@ pub enum Command {
     },
     /// Move the offsets of a group that has no members.
     Reset(ResetOptions),
+    /// Go back to the offsets from before a reset or a deletion (Millrace only).
+    ///
+    /// The group must have no members. It keeps three saves, and an undo is saved like any reset.
+    Undo(group_undo::UndoOptions),
     /// Delete groups that have no members, with their offsets.
+    ///
+    /// On Millrace, `group undo` brings the offsets back.
     Delete {
         /// The groups.
         #[arg(required = true, add = completion::groups())]
@@ -130,14 +136,8 @@ pub async fn run(command: Command, session: &Session) -> Result<()> {
             dry_run,
         } => configs::alter_group(&name, changes, dry_run, session).await,
         Command::Reset(options) => reset(options, session).await,
-        Command::Delete { names } => {
-            let kafka = session.kafka().await?;
-            session.confirm(&format!(
-                "delete group {} with its offsets",
-                names.join(", ")
-            ))?;
-            session.report("group", "deleted", kafka.delete_groups(&names).await)
-        }
+        Command::Undo(options) => group_undo::undo(options, session).await,
+        Command::Delete { names } => delete(&names, session).await,
     }
 }
 
@@ -393,11 +393,38 @@ async fn reset(options: ResetOptions, session: &Session) -> Result<()> {
         }
     }));
 
-    if !options.dry_run {
-        session.preview(&changes);
-        session.confirm(&format!("reset these offsets of group {name}"))?;
-        let result = kind.reset(&kafka, name, &targets).await;
-        result.context("the reset failed, but some offsets may have changed")?;
+    if options.dry_run {
+        return session.print(&changes);
     }
-    session.print(&changes)
+
+    session.preview(&changes);
+    session.confirm(&format!("reset these offsets of group {name}"))?;
+    let earlier_save = group_undo::latest_save(&kafka, name).await;
+    let result = kind.reset(&kafka, name, &targets).await;
+    result.context("the reset failed, but some offsets may have changed")?;
+
+    session.print(&changes)?;
+    group_undo::note_undo(&kafka, name, earlier_save.as_ref(), session).await;
+    Ok(())
+}
+
+async fn delete(names: &[String], session: &Session) -> Result<()> {
+    let kafka = session.kafka().await?;
+    session.confirm(&format!(
+        "delete group {} with its offsets",
+        names.join(", ")
+    ))?;
+
+    let earlier_saves: BTreeMap<_, _> = stream::iter(names)
+        .map(async |name| (name, group_undo::latest_save(&kafka, name).await))
+        .buffered(CONCURRENT_GROUPS)
+        .collect()
+        .await;
+    let reported = session.report("group", "deleted", kafka.delete_groups(names).await);
+
+    // Some groups may be deleted even if the report is an error.
+    for (name, earlier_save) in earlier_saves {
+        group_undo::note_undo(&kafka, name, earlier_save.as_ref(), session).await;
+    }
+    reported
 }

@@ -2,7 +2,7 @@
 
 use super::configs::{self, affects_retention, warn_about_ignored};
 use super::topic_traffic::{self, BusiestClients};
-use super::{Gaps, acl, damage, group, replicas, settings_of};
+use super::{Gaps, acl, damage, deleted_topics, group, replicas, settings_of};
 use crate::output::{self, Value, fields};
 use crate::session::Session;
 use crate::{completion, input};
@@ -20,6 +20,7 @@ use millrace_client::admin::{
     TopicRef,
 };
 use millrace_client::consumer::Isolation;
+use millrace_client::uuid::Uuid;
 use millrace_client::wire::ErrorCode;
 use millrace_client::{Client, Topic, TopicPartition, TopicSelection, uuid};
 use std::collections::BTreeSet;
@@ -32,6 +33,9 @@ pub enum Command {
         /// Include internal topics, whose names start with an underscore.
         #[arg(short, long)]
         all: bool,
+        /// List the deleted topics that can still be undeleted instead (Millrace only).
+        #[arg(long)]
+        deleted: bool,
     },
     /// Create topics.
     Create(CreateOptions),
@@ -71,7 +75,7 @@ pub enum Command {
         #[arg(long)]
         cancel: bool,
     },
-    /// Delete a topic's oldest records.
+    /// Delete a topic's oldest records. This cannot be undone.
     Trim(TrimOptions),
     /// Give up damaged records that no replica can read, so that consumers get past them.
     ///
@@ -79,11 +83,26 @@ pub enum Command {
     /// older value.
     DiscardDamaged(damage::DiscardOptions),
     /// Delete topics with all their records.
-    Delete {
-        /// The exact names of the topics.
-        #[arg(required = true, add = completion::topics())]
-        names: Vec<String>,
-    },
+    ///
+    /// Millrace keeps a deleted topic for `topic undelete`, by default for 24 hours.
+    Delete(DeleteOptions),
+    /// Bring back a deleted topic with its records, settings and groups' offsets (Millrace only).
+    Undelete(deleted_topics::UndeleteOptions),
+}
+
+#[derive(Args)]
+pub struct DeleteOptions {
+    /// The exact names of the topics.
+    #[arg(required = true, add = completion::topics())]
+    names: Vec<String>,
+    /// Remove a live topic, or the deleted topics with the name, at once and for good (Millrace
+    /// only).
+    #[arg(long)]
+    purge: bool,
+    /// With --purge: only the topic with this ID. It is required if a live and a deleted topic
+    /// have the name.
+    #[arg(long, value_parser = uuid::parse, allow_hyphen_values = true, requires = "purge")]
+    id: Option<Uuid>,
 }
 
 #[derive(Args)]
@@ -147,7 +166,8 @@ pub struct TrimOptions {
 
 pub async fn run(command: Command, session: &Session) -> Result<()> {
     match command {
-        Command::List { all } => list(all, session).await,
+        Command::List { deleted: true, .. } => deleted_topics::list(session).await,
+        Command::List { all, .. } => list(all, session).await,
         Command::Create(options) => create(options, session).await,
         Command::Describe { name, all } => describe(&name, all, session).await,
         Command::Alter(options) => alter(options, session).await,
@@ -161,19 +181,26 @@ pub async fn run(command: Command, session: &Session) -> Result<()> {
         Command::Moves { name, cancel } => replicas::moves(&name, cancel, session).await,
         Command::Trim(options) => trim(options, session).await,
         Command::DiscardDamaged(options) => damage::discard(options, session).await,
-        Command::Delete { names } => delete(names, session).await,
+        Command::Delete(options) => delete(options, session).await,
+        Command::Undelete(options) => deleted_topics::undelete(options, session).await,
     }
 }
 
 /// Fetches a topic's metadata. Never creates the topic.
 pub async fn find(kafka: &Client, name: &str) -> Result<Topic> {
+    let topic = find_if_exists(kafka, name).await?;
+    topic.with_context(|| format!("topic {name} does not exist"))
+}
+
+pub async fn find_if_exists(kafka: &Client, name: &str) -> Result<Option<Topic>> {
     let topic = kafka
         .topics(TopicSelection::Named(&[name]))
         .await?
         .pop()
-        .filter(|topic| topic.error != ErrorCode::UnknownTopicOrPartition)
-        .with_context(|| format!("topic {name} does not exist"))?;
-    topic.check().with_context(|| format!("topic {name}"))?;
+        .filter(|topic| topic.error != ErrorCode::UnknownTopicOrPartition);
+    if let Some(topic) = &topic {
+        topic.check().with_context(|| format!("topic {name}"))?;
+    }
     Ok(topic)
 }
 
@@ -211,11 +238,17 @@ pub fn reject_offset_past_end(position: Position, resolved: &Offsets) -> Result<
 /// Like [`find`], but refuses a topic that holds the state of groups, transactions or schemas.
 pub async fn find_for_change(kafka: &Client, name: &str) -> Result<Topic> {
     let topic = find(kafka, name).await?;
+    check_changeable(&topic)?;
+    Ok(topic)
+}
+
+pub fn check_changeable(topic: &Topic) -> Result<()> {
+    let name = &topic.name;
     ensure!(
         !topic.is_internal && name != "_schemas",
         "topic {name} holds the cluster's own state; only Kafka's scripts change it"
     );
-    Ok(topic)
+    Ok(())
 }
 
 async fn list(includes_internal: bool, session: &Session) -> Result<()> {
@@ -436,14 +469,21 @@ async fn trim(options: TrimOptions, session: &Session) -> Result<()> {
     session.report("partition", "trimmed", results)
 }
 
-async fn delete(mut names: Vec<String>, session: &Session) -> Result<()> {
-    let kafka = session.kafka().await?;
-    let mut topics = Vec::new();
+async fn delete(options: DeleteOptions, session: &Session) -> Result<()> {
+    let mut names = options.names;
     names.sort();
     names.dedup();
+    if options.purge {
+        return deleted_topics::purge(&names, options.id, session).await;
+    }
+
+    let kafka = session.kafka().await?;
+    let mut ids = Vec::new();
+    let mut topics = Vec::new();
     for name in &names {
         // The ID protects a topic that is created under the same name while the question is open.
         let id = find_for_change(&kafka, name).await?.id;
+        ids.push(id);
         topics.push(if id.is_nil() {
             TopicRef::Name(name.clone())
         } else {
@@ -454,9 +494,10 @@ async fn delete(mut names: Vec<String>, session: &Session) -> Result<()> {
         "delete topic {} with all records",
         names.join(", ")
     ))?;
-    session.report(
-        "topic",
-        "deleted",
-        names.iter().zip(kafka.delete_topics(&topics).await?),
-    )
+
+    // Some topics may be deleted even if the report is an error.
+    let results = kafka.delete_topics(&topics).await?;
+    let reported = session.report("topic", "deleted", names.iter().zip(results));
+    deleted_topics::note_undo(&kafka, &ids, session).await;
+    reported
 }
