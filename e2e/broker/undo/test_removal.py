@@ -1,5 +1,7 @@
 """A kept topic is removed when its time is up, when it is purged, or when it is in the way."""
 
+import shutil
+
 from broker.tiered.support import DirectoryBucket, Partition, cluster_options, topic_keys
 from broker.tiered.support import values as random_values
 from harness import assert_stays, wait_until
@@ -62,6 +64,17 @@ def test_small_topics_give_way_at_the_replica_limit_and_a_large_one_stays(start_
     ctl.run("topic delete wide --purge --yes")
     ctl.run("topic undelete large")
     assert values(cluster, "large") == large
+
+
+def test_kept_topic_gives_way_before_its_disk_rejects_records(start_own, tmp_path):
+    # Two thirds of the free space leave room for records, but not for the margin of the same size.
+    min_free_bytes = shutil.disk_usage(tmp_path).free * 2 // 3
+    cluster, ctl = start_own({"millrace.min.free.bytes": min_free_bytes}, nodes=1)
+    create_filled(cluster, "orders")
+    delete(cluster, "orders")
+
+    ctl.wait_until_removed("orders")
+    wait_for_removal_reason(cluster, "orders", "a disk was nearly full")
 
 
 def test_tiered_topic_keeps_its_objects_until_it_is_purged(start_own, tmp_path):
