@@ -4,8 +4,11 @@ import re
 from typing import NamedTuple
 
 import pytest
+import yaml
+from harness.installed import REPOSITORY
+from harness.markdown import code
 
-from .support.commands import CommandError, kubectl
+from .support.commands import CommandError, kubectl, run
 from .support.kafka import NO_REBALANCE_DELAY, KafkaCluster
 from .support.namespace import Namespace
 from .support.tools import numbers, pod_clients
@@ -135,6 +138,30 @@ def test_topic_is_deleted_only_with_the_deletion_policy_delete(kafka, shop):
     shop.kubectl("delete", "kafkatopics", "retained", "deleted", "--timeout=60s")
     assert topic_id not in kafka.claims("kafkatopics")
     assert kafka.topics() & {"retained", "deleted"} == {"retained"}
+
+
+def test_topic_of_a_deleted_object_is_undeleted_as_the_guide_says(kafka, tmp_path):
+    kafka.add("KafkaTopic", "pruned", config=RETENTION, deletionPolicy="Delete")
+    kafka.clients.produce("pruned", 500)
+    resource = kafka.namespace.get("kafkatopics", "pruned")
+    manifest = {key: resource[key] for key in ("apiVersion", "kind", "spec")}
+    (tmp_path / "pruned.yaml").write_text(yaml.dump(manifest | {"metadata": {"name": "pruned"}}))
+
+    guide = REPOSITORY / "docs" / "guides" / "undo.md"
+    script = code(guide, "sh", "Undelete the topic of a KafkaTopic")
+    script = script.replace("orders", "pruned").replace("demo-", f"{kafka.name}-")
+    script = script.replace("kubectl ", f"kubectl --namespace {kafka.namespace.name} ")
+    for commands, expected in re.findall(r"(.+?)(?:^# => (.*?)\n|\Z)", script, re.M | re.S):
+        shell = ["env", "-C", tmp_path, "bash", "-eo", "pipefail", "-c", commands]
+        assert expected in run(*shell, timeout_s=DRIFT_TIMEOUT_S), commands
+
+    def topic_id():
+        return kafka.namespace.status("kafkatopics", "pruned").get("topicId")
+
+    kafka.namespace.trigger_reconcile("kafkatopics", "pruned")
+    wait_for_value("the topic's ID", topic_id, resource["status"]["topicId"])
+    kafka.namespace.wait_until_ready("kafkatopics", "pruned")
+    assert kafka.clients.consume("pruned", 500) == numbers(500)
 
 
 def test_renamed_object_takes_over_the_topic(kafka, shop):

@@ -383,8 +383,20 @@ impl TopicReconciler {
         let TopicAction::Create(new) = action else {
             return kafka::alter(&self.clients, endpoint, topic.topic_name(), action).await;
         };
-        let id = self.creations.create(&self.clients, endpoint, new).await?;
-        self.created.record(topic, uuid::to_text(id));
+        let created = self.creations.create(&self.clients, endpoint, new).await?;
+        self.created.record(topic, uuid::to_text(created.id));
+
+        // The operator never undeletes, because the deletion may have been meant to drop the records.
+        if let Some(deleted) = &created.deleted_namesake {
+            let event = EventInfo {
+                is_warning: true,
+                reason: "DeletedTopicKept".to_owned(),
+                note: status::describe_deleted_namesake(deleted),
+            };
+            tracing::info!(topic = %ObjectKey::of(topic), "{}", event.note);
+            let reference = topic.object_ref(&());
+            self.reporter.events.publish(&reference, &event).await;
+        }
         Ok(())
     }
 }

@@ -8,6 +8,8 @@ use crate::dependent::Outcome;
 use crate::dependent::owner::Contender as _;
 use crate::report::HasConditions;
 use jiff::Timestamp;
+use millrace_client::admin::DeletedTopic;
+use millrace_client::uuid;
 use millrace_settings::{Support, table};
 
 impl HasConditions for KafkaTopicStatus {
@@ -143,8 +145,22 @@ fn replacement(topic: &KafkaTopic, id: &str, at: Timestamp) -> Option<TopicRecre
 /// not show whether the topic is new and empty, or an older one with records of its own.
 pub fn describe(recreation: &TopicRecreation) -> String {
     format!(
-        "was recreated, or restored from other volumes or a bucket, at {}, and may lack records of \
-         the topic that it replaced (ID {})",
+        "was recreated, undeleted, or restored from other volumes or a bucket, at {}, and may lack \
+         records of the topic that it replaced (ID {})",
         recreation.time.0, recreation.previous_topic_id
+    )
+}
+
+/// Tells the owner of a new topic how to bring back the deleted topic that had its name.
+pub fn describe_deleted_namesake(deleted: &DeletedTopic) -> String {
+    let kept_until = deleted
+        .kept_until_ms
+        .and_then(|ms| Timestamp::from_millisecond(ms).ok());
+    let end = kept_until.map_or("it is purged".to_owned(), |time| format!("{time:.0}"));
+    format!(
+        "the topic was created empty, but a deleted topic with its name is kept until {end}; to \
+         bring that back, run: millracectl topic undelete {} --id={} --replace",
+        deleted.name,
+        uuid::to_text(deleted.id)
     )
 }

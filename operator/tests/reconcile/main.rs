@@ -42,6 +42,7 @@ mod tiered_storage;
 mod topic;
 mod topic_and_user_edits;
 mod topic_ownership;
+mod undeletion;
 mod upgrade;
 mod user;
 mod volume_growth;
