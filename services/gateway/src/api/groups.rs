@@ -160,6 +160,15 @@ pub async fn find_group(kafka: &Client, name: &str) -> Result<DescribedGroup> {
     group.ok_or_else(|| ApiError::NotFound(format!("group {name} does not exist")))
 }
 
+pub fn require_no_members(group: &DescribedGroup) -> Result<()> {
+    if group.members.is_empty() {
+        return Ok(());
+    }
+    Err(ApiError::Conflict(
+        "the group has members; stop its consumers first".into(),
+    ))
+}
+
 async fn describe(caller: Caller, path: PathParams) -> Result<Json<GroupDetails>> {
     let health = caller.session.health().await;
     let group = find_group(caller.kafka(), path.text("group")).await?;
@@ -239,10 +248,8 @@ async fn reset(
     }
     let kafka = caller.kafka();
     let group = find_group(kafka, path.text("group")).await?;
-    if !request.preview && !group.members.is_empty() {
-        return Err(ApiError::Conflict(
-            "the group has members; stop its consumers first".into(),
-        ));
+    if !request.preview {
+        require_no_members(&group)?;
     }
 
     let kind = GroupKind::of(&group.protocol_type);
