@@ -19,6 +19,8 @@ export default defineConfig({
   build: {
     // The content security policy does not allow fonts in data: URLs.
     assetsInlineLimit: 0,
+    // The console is one bundle, which is slightly larger than the default limit of 500 kB.
+    chunkSizeWarningLimit: 600,
     license: { fileName: "licenses.txt" },
     rolldownOptions: {
       // The "use client" directives of React libraries only matter to server rendering.

@@ -1,7 +1,7 @@
 import type { LucideIcon } from "lucide-react";
 import { type ReactNode, useState } from "react";
 import { useSession } from "../api/session";
-import { CloseDialog } from "./FormDialog";
+import { CloseDialog } from "./CloseDialog";
 
 type Props = {
   label: string;

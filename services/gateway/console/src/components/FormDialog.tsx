@@ -1,20 +1,18 @@
 import { useMutation } from "@tanstack/react-query";
 import { X } from "lucide-react";
-import { createContext, type ReactNode, use, useEffect, useId, useRef } from "react";
+import { type ReactNode, use, useEffect, useId, useRef } from "react";
 import { hasStatus } from "../api/http";
 import { refreshAfterChange } from "../api/queries";
+import { CloseDialog } from "./CloseDialog";
 import { type FormValues, submitted } from "./fields";
 import { Notice } from "./states";
-import { toast } from "./toasts";
-
-/** Removes the dialog from the page. `ChangeButton` provides it. */
-export const CloseDialog = createContext(() => {});
+import { type Outcome, toast, toastWithUndo } from "./toasts";
 
 type Props = {
   title: string;
   submitLabel: string;
-  /** Makes the change, and returns a message for the user, or "" for none. */
-  submit: (values: FormValues) => Promise<string>;
+  /** Makes the change, and returns a message for the user, "" for none, or one with an undo. */
+  submit: (values: FormValues) => Promise<string | Outcome>;
   /** Adds a button that checks the form and changes nothing. Returns a message for the user. */
   validate?: () => Promise<string>;
   onSuccess?: () => void;
@@ -34,9 +32,10 @@ export function FormDialog({ title, canSubmit = true, ...props }: Props) {
   const change = useMutation({
     onMutate: () => check.reset(),
     mutationFn: props.submit,
-    onSuccess: (message) => {
+    onSuccess: (outcome) => {
       close();
-      if (message) toast(message);
+      if (typeof outcome === "object") toastWithUndo(outcome);
+      else if (outcome) toast(outcome);
       props.onSuccess?.();
       refreshAfterChange();
     },

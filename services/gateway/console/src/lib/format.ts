@@ -56,6 +56,11 @@ export function timestamp(ms: Amount) {
     : local.toISOString().slice(0, -1).replace("T", " ");
 }
 
+/** Like `timestamp`, without the milliseconds. */
+export function dateTime(ms: Amount) {
+  return timestamp(ms).replace(/\.\d+$/, "");
+}
+
 /** Turns "PreparingRebalance" or "TRANSACTIONAL_ID" into words. */
 export function words(name: string) {
   const spaced = name.replace(/([a-z])([A-Z])/g, "$1 $2").replaceAll("_", " ");

@@ -7,7 +7,7 @@ import { queryClient, SESSION_URL, useApi } from "../api/queries";
 import { SessionContext } from "../api/session";
 import { Page } from "../components/layout";
 import { ErrorState, Loading } from "../components/states";
-import { Toasts } from "../components/toasts";
+import { clearToasts, Toasts } from "../components/toasts";
 import { ErrorBoundary } from "./ErrorBoundary";
 import { Login } from "./Login";
 import { OutageBanner } from "./OutageBanner";
@@ -23,8 +23,9 @@ export function App() {
 
   // The next user must not see what the previous user loaded.
   useEffect(() => {
-    if (needsLogin)
-      queryClient.removeQueries({ predicate: (query) => query.queryKey[0] !== SESSION_URL });
+    if (!needsLogin) return;
+    queryClient.removeQueries({ predicate: (query) => query.queryKey[0] !== SESSION_URL });
+    clearToasts();
   }, [needsLogin]);
 
   if (!session) {

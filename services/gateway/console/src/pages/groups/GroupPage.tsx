@@ -1,11 +1,10 @@
 import { History, Trash2 } from "lucide-react";
-import { Link, useNavigate } from "react-router";
+import { Link } from "react-router";
 import type { GroupDetails, LagHistory } from "../../api/generated";
-import { hasStatus, path, request } from "../../api/http";
+import { hasStatus, path } from "../../api/http";
 import { useApi } from "../../api/queries";
 import { ChangeButton } from "../../components/ChangeButton";
 import { Chart } from "../../components/Chart";
-import { FormDialog } from "../../components/FormDialog";
 import { Tile, Tiles } from "../../components/indicators";
 import { Card, Page, Tabs } from "../../components/layout";
 import { BrokerLink } from "../../components/links";
@@ -13,6 +12,7 @@ import { Loaded, Notice } from "../../components/states";
 import { compact, count, timestamp, UNKNOWN, words } from "../../lib/format";
 import { useSegment } from "../../lib/url";
 import { NoSamples } from "../overview/MetricCharts";
+import { DeleteGroupDialog } from "./DeleteGroupDialog";
 import { GroupSettings } from "./GroupSettings";
 import { GroupWarnings } from "./GroupWarnings";
 import { isShareGroup } from "./kind";
@@ -20,21 +20,24 @@ import { lagNote, lagText, timeLagText } from "./lag";
 import { GroupState, HISTORY_UNKNOWN } from "./problems";
 import { RebalanceTimeline } from "./Rebalances";
 import { ResetDialog } from "./ResetDialog";
+import { SavedOffsets, SavesOfMissingGroup } from "./SavedOffsets";
 import { MemberTable, OffsetTable } from "./tables";
 
 export function GroupPage() {
   const name = useSegment(1);
   const url = path`/api/groups/${name}`;
   const group = useApi<GroupDetails>(url);
-  const actions = group.data && <Actions url={url} group={group.data} />;
+  const isMissing = hasStatus(group.error, 404);
+  const actions = group.data && !isMissing && <Actions url={url} group={group.data} />;
   return (
     <Page title={name} parent={{ to: "/groups", label: "Consumer groups" }} actions={actions}>
-      {hasStatus(group.error, 404) && (
+      {isMissing && (
         <Notice tone="info">
           You can <Link to={path`/groups/${name}/settings`}>configure this group</Link> before it
           exists.
         </Notice>
       )}
+      {isMissing && <SavesOfMissingGroup name={name} />}
       <Loaded query={group}>
         {(data) => (
           <>
@@ -46,6 +49,7 @@ export function GroupPage() {
                 Offsets: <OffsetTable group={data} />,
                 Members: <MemberTable group={data} />,
                 Rebalances: <RebalanceTimeline group={data} />,
+                "Saved offsets": <SavedOffsets group={data} />,
                 Settings: <GroupSettings name={name} group={data} />,
               }}
             />
@@ -92,7 +96,6 @@ function GroupTiles({ group }: { group: GroupDetails }) {
 }
 
 function Actions({ url, group }: { url: string; group: GroupDetails }) {
-  const navigate = useNavigate();
   return (
     <>
       <ChangeButton
@@ -101,17 +104,7 @@ function Actions({ url, group }: { url: string; group: GroupDetails }) {
         label="Delete group"
         disabledReason={group.members.length > 0 && "Stop the group's consumers first."}
       >
-        <FormDialog
-          title="Delete group"
-          submitLabel="Delete"
-          isDestructive
-          submit={() => request("DELETE", url).then(() => `Deleted group ${group.name}.`)}
-          onSuccess={() => void navigate("/groups")}
-        >
-          <p>
-            This deletes <strong>{group.name}</strong> and its committed offsets.
-          </p>
-        </FormDialog>
+        <DeleteGroupDialog url={url} group={group} />
       </ChangeButton>
       <ChangeButton icon={History} label="Reset offsets">
         <ResetDialog url={`${url}/reset`} group={group} />

@@ -1,4 +1,4 @@
-import { Settings } from "lucide-react";
+import { Settings, Undo2 } from "lucide-react";
 import type { GroupSummary } from "../../api/generated";
 import { path } from "../../api/http";
 import { useApi } from "../../api/queries";
@@ -18,6 +18,7 @@ import {
   type Problem,
   ProblemBadge,
 } from "./problems";
+import { FindDeletedGroupDialog } from "./SavedOffsets";
 
 /** Returns the badges that follow a group's state: its problems, and inconclusive checks. */
 function remarks(group: GroupSummary): Problem[] {
@@ -80,9 +81,14 @@ const COLUMNS: Column<GroupSummary>[] = [
 
 export function GroupsPage() {
   const actions = (
-    <ChangeButton icon={Settings} label="Configure group">
-      <ConfigureGroupDialog />
-    </ChangeButton>
+    <>
+      <ChangeButton icon={Undo2} label="Restore group">
+        <FindDeletedGroupDialog />
+      </ChangeButton>
+      <ChangeButton icon={Settings} label="Configure group">
+        <ConfigureGroupDialog />
+      </ChangeButton>
+    </>
   );
   return (
     <Page title="Consumer groups" actions={actions}>

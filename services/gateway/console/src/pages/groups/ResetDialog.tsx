@@ -4,11 +4,11 @@ import type { GroupDetails, OffsetChange, ResetRequest, ResetTarget } from "../.
 import { request } from "../../api/http";
 import { type FormValues, formValues, Input, Select } from "../../components/fields";
 import { FormDialog } from "../../components/FormDialog";
-import { Card } from "../../components/layout";
-import { Empty, Notice } from "../../components/states";
-import { numberColumn, Table } from "../../components/Table";
-import { count, plural } from "../../lib/format";
+import { Notice } from "../../components/states";
+import { plural } from "../../lib/format";
 import { isShareGroup } from "./kind";
+import { withUndo } from "./RestoreDialog";
+import { OffsetChangeTable } from "./tables";
 
 const TARGETS = [
   ["earliest", "Earliest offset"],
@@ -27,6 +27,11 @@ export function ResetDialog({ url, group }: { url: string; group: GroupDetails }
   const topics = [...new Set(group.offsets.map((offset) => offset.topic))];
   const hasMembers = group.members.length > 0;
 
+  async function reset(form: FormValues) {
+    const changes = await send(form, false);
+    return `Reset ${plural(changes.length, "offset")}.`;
+  }
+
   function startPreview({ currentTarget: { form } }: MouseEvent<HTMLButtonElement>) {
     if (form!.reportValidity()) preview.mutate(formValues(form!));
   }
@@ -38,7 +43,7 @@ export function ResetDialog({ url, group }: { url: string; group: GroupDetails }
       isWide
       isDestructive
       canSubmit={Boolean(preview.data?.length) && !hasMembers}
-      submit={async (form) => `Reset ${plural((await send(form, false)).length, "offset")}.`}
+      submit={(form) => withUndo(group.name, () => reset(form))}
       extraButton={
         <button type="button" className="button" onClick={startPreview}>
           Preview
@@ -76,7 +81,7 @@ export function ResetDialog({ url, group }: { url: string; group: GroupDetails }
       </div>
       {preview.error && <Notice tone="bad">{preview.error.message}</Notice>}
       {preview.data ? (
-        <Preview changes={preview.data} />
+        <OffsetChangeTable changes={preview.data} />
       ) : (
         <p className="muted">Preview the new offsets before you apply them.</p>
       )}
@@ -95,31 +100,4 @@ function resetRequest(
     value: value ? (to === "timestamp" ? Date.parse(value) : Number(value)) : undefined,
     preview,
   };
-}
-
-function Preview({ changes }: { changes: OffsetChange[] }) {
-  const signed = (value: number | null) => (value && value > 0 ? "+" : "") + count(value);
-  return (
-    <Card>
-      <Table<OffsetChange>
-        label="new offsets"
-        prefix="preview."
-        hasFilter={false}
-        rows={changes}
-        rowKey={(change) => `${change.topic}-${change.partition}`}
-        empty={<Empty title="No partition matches" />}
-        columns={[
-          { title: "Topic", value: (change) => change.topic },
-          numberColumn("Partition", (change) => change.partition, String),
-          numberColumn("Current", (change) => change.current),
-          numberColumn("New", (change) => change.target),
-          numberColumn(
-            "Change",
-            (change) => (change.current === null ? null : change.target - change.current),
-            signed,
-          ),
-        ]}
-      />
-    </Card>
-  );
 }

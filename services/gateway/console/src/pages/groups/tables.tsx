@@ -3,9 +3,10 @@ import { Card } from "../../components/layout";
 import { ClientLink, TopicLink } from "../../components/links";
 import { Empty } from "../../components/states";
 import { type Column, numberColumn, Table } from "../../components/Table";
-import { UNKNOWN } from "../../lib/format";
+import { count, UNKNOWN } from "../../lib/format";
 import { isShareGroup, isStreamsGroup } from "./kind";
 import { timeLagText } from "./lag";
+import type { PlannedOffset } from "./saves";
 
 export function OffsetTable({ group }: { group: GroupDetails }) {
   const clients = new Map(group.members.map((member) => [member.id, member.client_id]));
@@ -42,6 +43,39 @@ export function OffsetTable({ group }: { group: GroupDetails }) {
             render: ({ committed, lag_seconds: seconds }) =>
               committed === null ? UNKNOWN : timeLagText({ seconds }),
           },
+        ]}
+      />
+    </Card>
+  );
+}
+
+/** The preview of a reset or a restore. */
+export function OffsetChangeTable({ changes }: { changes: PlannedOffset[] }) {
+  const signed = (value: number | null) => (value && value > 0 ? "+" : "") + count(value);
+  return (
+    <Card>
+      <Table<PlannedOffset>
+        label="new offsets"
+        prefix="preview."
+        hasFilter={false}
+        rows={changes}
+        rowKey={(change) => `${change.topic}-${change.partition}`}
+        empty={<Empty title="No partition matches" />}
+        columns={[
+          { title: "Topic", value: (change) => change.topic },
+          numberColumn("Partition", (change) => change.partition, String),
+          numberColumn("Current", (change) => change.current),
+          numberColumn(
+            "New",
+            (change) => change.target,
+            (target) => (target === null ? "No offset" : count(target)),
+          ),
+          numberColumn(
+            "Change",
+            ({ current, target }) =>
+              current === null || target === null ? null : target - current,
+            signed,
+          ),
         ]}
       />
     </Card>

@@ -5,7 +5,7 @@ import { useState } from "react";
 import type { RecordView, TopicDetails } from "../../api/generated";
 import { hasStatus } from "../../api/http";
 import { recordId } from "../../api/records";
-import { CloseDialog } from "../../components/FormDialog";
+import { CloseDialog } from "../../components/CloseDialog";
 import { Card } from "../../components/layout";
 import { Empty, ErrorState, Loading, Notice } from "../../components/states";
 import { useParameters } from "../../lib/url";

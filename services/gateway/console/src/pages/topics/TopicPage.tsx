@@ -1,7 +1,7 @@
 import { Send, Trash2 } from "lucide-react";
 import { useState } from "react";
 import type { TopicDetails } from "../../api/generated";
-import { path } from "../../api/http";
+import { hasStatus, path } from "../../api/http";
 import { useApi } from "../../api/queries";
 import { protectionOf } from "../../api/registry";
 import { useClusterUrl } from "../../api/session";
@@ -15,7 +15,8 @@ import { useSegment } from "../../lib/url";
 import { ProduceDialog } from "../records/ProduceDialog";
 import { Records } from "../records/Records";
 import { TopicAcls } from "../security/AclsPage";
-import { DeleteTopicDialog } from "./dialogs";
+import { DeletedNamesake } from "./DeletedTopics";
+import { DeleteTopicDialog } from "./DeleteTopicDialog";
 import { MirrorPartitions, MirrorTiles, readOnlyReason } from "./Mirror";
 import { Partitions } from "./Partitions";
 import { HotPartitionNotice, RateTiles } from "./rates";
@@ -30,10 +31,11 @@ export function TopicPage() {
   const [produced, setProduced] = useState(0);
   const protection = topic.data && protectionOf(topic.data);
   const readOnly = protection || (topic.data && readOnlyReason(topic.data));
-  const actions = topic.data && (
+  const isMissing = hasStatus(topic.error, 404);
+  const actions = topic.data && !isMissing && (
     <>
       <ChangeButton kind="danger" icon={Trash2} label="Delete topic" disabledReason={protection}>
-        <DeleteTopicDialog name={name} />
+        <DeleteTopicDialog topic={topic.data} />
       </ChangeButton>
       <ChangeButton kind="primary" icon={Send} label="Produce record" disabledReason={readOnly}>
         <ProduceDialog topic={topic.data} onSuccess={() => setProduced(produced + 1)} />
@@ -42,6 +44,7 @@ export function TopicPage() {
   );
   return (
     <Page title={name} parent={{ to: "/topics", label: "Topics" }} actions={actions}>
+      {isMissing && <DeletedNamesake name={name} />}
       <Loaded query={topic}>
         {(data) => (
           <>

@@ -4,12 +4,13 @@ import { useApi } from "../../api/queries";
 import { ChangeButton } from "../../components/ChangeButton";
 import { Checkbox } from "../../components/fields";
 import { Badge, StateBadge, Tile, Tiles } from "../../components/indicators";
-import { Card, Page } from "../../components/layout";
+import { Card, Page, Tabs } from "../../components/layout";
 import { TopicLink } from "../../components/links";
 import { Empty, Loaded } from "../../components/states";
 import { type Column, numberColumn, Table } from "../../components/Table";
 import { count, sum } from "../../lib/format";
 import { useParameter } from "../../lib/url";
+import { DeletedTopics } from "./DeletedTopics";
 import { CreateTopicDialog } from "./dialogs";
 import { rateColumns } from "./rates";
 import { sizeColumns, SizeTiles } from "./sizes";
@@ -45,7 +46,6 @@ const COLUMNS: Column<TopicSummary>[] = [
 ];
 
 export function TopicsPage() {
-  const topics = useApi<TopicSummary[]>("/api/topics");
   const create = (
     <ChangeButton kind="primary" icon={Plus} label="Create topic">
       <CreateTopicDialog />
@@ -53,9 +53,14 @@ export function TopicsPage() {
   );
   return (
     <Page title="Topics" actions={create}>
-      <Loaded query={topics}>{(data) => <TopicList all={data} />}</Loaded>
+      <Tabs tabs={{ Current: <CurrentTopics />, Deleted: <DeletedTopics /> }} />
     </Page>
   );
+}
+
+function CurrentTopics() {
+  const topics = useApi<TopicSummary[]>("/api/topics");
+  return <Loaded query={topics}>{(data) => <TopicList all={data} />}</Loaded>;
 }
 
 function TopicList({ all }: { all: TopicSummary[] }) {

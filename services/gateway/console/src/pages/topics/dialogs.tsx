@@ -1,5 +1,3 @@
-import { useState } from "react";
-import { useNavigate } from "react-router";
 import type {
   CreateTopic,
   KafkaConfigList,
@@ -113,31 +111,6 @@ export function AddPartitionsDialog({ topic }: { topic: TopicDetails }) {
       <Notice tone="warn">
         Partitions cannot be removed again, and existing keys may map to other partitions.
       </Notice>
-    </FormDialog>
-  );
-}
-
-export function DeleteTopicDialog({ name }: { name: string }) {
-  const url = useClusterUrl() + path`/topics/${name}`;
-  const navigate = useNavigate();
-  const [typed, setTyped] = useState("");
-  return (
-    <FormDialog
-      title="Delete topic"
-      submitLabel="Delete"
-      isDestructive
-      canSubmit={typed === name}
-      submit={() => request("DELETE", url).then(() => `Deleted topic ${name}.`)}
-      onSuccess={() => void navigate("/topics")}
-    >
-      <p>
-        This permanently deletes <strong>{name}</strong> and all of its records.
-      </p>
-      <Input
-        label="Type the topic's name to confirm"
-        value={typed}
-        onChange={(event) => setTyped(event.target.value)}
-      />
     </FormDialog>
   );
 }
