@@ -137,6 +137,17 @@ impl TopicCatalog {
         Some(catalog)
     }
 
+    /// Returns the catalog at `version`, in which the kept topics were deleted at these versions.
+    #[cfg(test)]
+    pub(crate) fn with_kept(self, version: u64, kept: &[(Uuid, u64)]) -> TopicCatalog {
+        TopicCatalog {
+            version,
+            names_version: version,
+            kept: kept.iter().copied().collect(),
+            ..self
+        }
+    }
+
     fn insert(&mut self, topic: TopicInfo) {
         let topic = Arc::new(topic);
         self.by_id.insert_mut(topic.id, topic.clone());

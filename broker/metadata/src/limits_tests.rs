@@ -4,6 +4,8 @@ use super::*;
 
 #[path = "tests/allowances.rs"]
 mod allowances;
+#[path = "tests/kept_topics.rs"]
+mod kept_topics;
 
 fn limited(image_bytes: usize, replicas_per_broker: usize) -> TestController {
     let mut controller = TestController::new();

@@ -17,3 +17,4 @@ mod replay;
 mod share;
 mod streams;
 mod streams_topology;
+mod undo;

@@ -6,6 +6,7 @@ use crate::plan::BrokerId;
 use millrace_client::address::Address;
 use millrace_client::connection::Connection;
 use millrace_client::{Client, ClientConfig, Error};
+use millrace_wire::ErrorCode;
 use millrace_wire::messages::traits::Request;
 use millrace_wire::messages::{
     FindCoordinatorRequest, MetadataRequest, MetadataResponse, StrBytes,
@@ -111,5 +112,13 @@ pub async fn eventually<T, E: Display>(
             }
             Err(_) => sleep(POLL_INTERVAL).await,
         }
+    }
+}
+
+/// Treats the error with which a repeated request is rejected as a success.
+pub fn ignore_code<T>(result: Result<T, Error>, code: ErrorCode) -> Result<(), Error> {
+    match result {
+        Err(error) if error.code() != Some(code) => Err(error),
+        _ => Ok(()),
     }
 }

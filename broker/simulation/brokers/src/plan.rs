@@ -26,7 +26,10 @@ pub const COMPACTED_TOPIC: &str = "compacted";
 pub const TIERED_TOPIC: &str = "tiered";
 /// A topic with two replicas. A run that has it loses no data.
 pub const PAIRS_TOPIC: &str = "pairs";
+/// Begins the names of the topics that come and go. Only their own client checks them.
+pub const UNDELETED_TOPIC_PREFIX: &str = "undeleted-";
 
+const SHORT_ERASE_DELAY_MS: &str = "20000";
 const RETENTION_INTERVAL: &str = "log.retention.check.interval.ms";
 
 #[derive(Debug)]
@@ -179,6 +182,11 @@ impl Plan {
         1 + (self.seed % u64::from(self.broker_count.unsigned_abs())) as BrokerId
     }
 
+    pub fn has_short_erase_delay(&self) -> bool {
+        self.settings
+            .contains(&format!("millrace.erase.delay.ms={SHORT_ERASE_DELAY_MS}"))
+    }
+
     pub fn topic(&self, name: &str) -> Option<&TopicPlan> {
         self.topics.iter().find(|topic| topic.name == name)
     }
@@ -216,7 +224,7 @@ fn choose_settings(rng: &mut StdRng) -> Vec<String> {
         ("millrace.balancer.enabled", &["true", "false"]),
         (
             "millrace.erase.delay.ms",
-            &["20000", "21600000", "21600000"],
+            &[SHORT_ERASE_DELAY_MS, "21600000", "21600000"],
         ),
         ("leader.imbalance.check.interval.seconds", &["5", "300"]),
         ("replica.lag.time.max.ms", &["3000", "10000"]),

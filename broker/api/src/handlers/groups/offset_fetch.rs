@@ -241,12 +241,15 @@ async fn committed(
     ctx.authorize(Operation::Describe, ResourceType::Group, group)?;
     let mut coordinator = ctx.broker.groups.coordinator_for(group).await?;
 
-    // One of the group's deleted topics may just have been undeleted. A response without its offsets
-    // would reset the consumers.
-    if coordinator.inspect(|groups| groups.saves().deleted_topics(group).next().is_some()) {
+    // One of the group's topics may just have been undeleted. A response without its offsets would
+    // reset the consumers.
+    let has_deleted_topics =
+        coordinator.inspect(|groups| groups.saves().deleted_topics(group).next().is_some());
+    let is_topic_unknown = names_unknown_topic(ctx, request);
+    if has_deleted_topics || is_topic_unknown {
         if *is_current.get_or_init(|| ctx.hosted_topics_barrier()).await {
             coordinator = ctx.broker.groups.coordinator_for(group).await?;
-        } else if names_unknown_topic(ctx, request) {
+        } else if has_deleted_topics && is_topic_unknown {
             return Err(ErrorCode::CoordinatorLoadInProgress);
         }
     }

@@ -5,7 +5,7 @@
 use super::probe::{Probe, produce_once};
 use super::settled::wait_until_settled;
 use super::{ask_broker, warnings};
-use crate::clients::{RECOVERY_LIMIT, eventually, random_duration};
+use crate::clients::{RECOVERY_LIMIT, eventually, ignore_code, random_duration};
 use crate::cluster::MIN_FREE_BYTES;
 use crate::faults::FaultKind;
 use crate::plan::{BrokerId, SpaceRemedy};
@@ -257,13 +257,5 @@ impl FullDisks {
             world: self.world,
             brokers: self.brokers.clone(),
         }
-    }
-}
-
-/// Treats the error with which a repeated request is rejected as a success.
-fn ignore_code<T>(result: Result<T, Error>, code: ErrorCode) -> Result<(), Error> {
-    match result {
-        Err(error) if error.code() != Some(code) => Err(error),
-        _ => Ok(()),
     }
 }

@@ -4,7 +4,7 @@
 //! - Liveness: [`outage`], [`settled`], [`maintenance`], [`full_disks`], [`repair`] and
 //!   [`sick_broker`].
 
-mod fetch;
+pub mod fetch;
 pub mod full_disks;
 pub mod leaders;
 pub mod maintenance;
@@ -17,7 +17,7 @@ pub mod sick_broker;
 pub mod warnings;
 
 use crate::clients::{connect, metadata};
-use crate::plan::BrokerId;
+use crate::plan::{BrokerId, UNDELETED_TOPIC_PREFIX};
 use millrace_client::TopicPartition;
 use millrace_wire::messages::MetadataResponse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -38,6 +38,9 @@ fn reported_partitions(response: &MetadataResponse) -> ReportedPartitions {
     let mut reported = ReportedPartitions::new();
     for topic in &response.topics {
         let name = topic.name.as_ref().map_or("", |name| name.0.as_str());
+        if name.starts_with(UNDELETED_TOPIC_PREFIX) {
+            continue;
+        }
         for partition in &topic.partitions {
             let state = ReportedPartition {
                 leader: Some(partition.leader_id.0).filter(|id| *id >= 0),

@@ -8,6 +8,7 @@ pub mod offsets;
 mod producers;
 mod share_group;
 mod transactions;
+mod undeletions;
 
 use crate::clients::{RECOVERY_LIMIT, eventually, random_duration};
 use crate::ledger::RecordId;
@@ -32,10 +33,11 @@ pub enum ClientKind {
     ConsumerGroup,
     ShareGroup,
     Administrator,
+    Undeletions,
 }
 
 impl ClientKind {
-    pub const ALL: [ClientKind; 7] = [
+    pub const ALL: [ClientKind; 8] = [
         ClientKind::Producers,
         ClientKind::Transactions,
         ClientKind::OffsetCommits,
@@ -43,6 +45,7 @@ impl ClientKind {
         ClientKind::ConsumerGroup,
         ClientKind::ShareGroup,
         ClientKind::Administrator,
+        ClientKind::Undeletions,
     ];
 }
 
@@ -60,6 +63,7 @@ pub fn start(world: &'static World) -> RunningClients {
             ClientKind::Transactions => writers.spawn_local(transactions::run(world)),
             ClientKind::OffsetCommits => writers.spawn_local(offsets::run(world)),
             ClientKind::Administrator => writers.spawn_local(administrator::run(world)),
+            ClientKind::Undeletions => writers.spawn_local(undeletions::run(world)),
             ClientKind::ClassicGroup => readers.spawn_local(classic_group::run(world)),
             ClientKind::ConsumerGroup => readers.spawn_local(consumer_group::run(world)),
             ClientKind::ShareGroup => readers.spawn_local(share_group::run(world)),
