@@ -189,7 +189,8 @@ def create_orders(cluster, replicas):
 
 @pytest.fixture
 def cluster(start_cluster):
-    settings = {"auto.create.topics.enable": "false"}
+    # These tests are about topics that are gone. The undo suite tests those that are kept.
+    settings = {"auto.create.topics.enable": "false", "millrace.deleted.topic.retention.ms": 0}
     return start_cluster(nodes=3, settings=settings, node_settings=two_directories)
 
 

@@ -23,6 +23,7 @@ FAST_TASKS = {
     "log.retention.check.interval.ms": 100,
     "millrace.remote.storage.backup.interval.ms": 100,
     "millrace.remote.storage.delete.delay.ms": 500,
+    "millrace.deleted.topic.retention.ms": 500,
 }
 # Every record is uploaded, and then dropped from the disks, within a few tasks.
 TIERED = {

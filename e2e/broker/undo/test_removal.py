@@ -18,6 +18,7 @@ from .support import (
 
 pytestmark = MILLRACE_ONLY
 MAX_REPLICAS = 8
+KEEP_FOR_AN_HOUR = {RETENTION: 3_600_000}
 # This is several times millrace.remote.storage.delete.delay.ms.
 OBSERVATION_S = 2
 
@@ -79,7 +80,7 @@ def test_kept_topic_gives_way_before_its_disk_rejects_records(start_own, tmp_pat
 
 def test_tiered_topic_keeps_its_objects_until_it_is_purged(start_own, tmp_path):
     bucket = DirectoryBucket(tmp_path / "bucket")
-    cluster, ctl = start_own(**cluster_options(bucket))
+    cluster, ctl = start_own(**cluster_options(bucket, KEEP_FOR_AN_HOUR))
     partition = Partition.create(cluster)
     written = partition.write_objects(2)
     objects = topic_keys(bucket)
@@ -101,7 +102,7 @@ def test_tiered_topic_keeps_its_objects_until_it_is_purged(start_own, tmp_path):
 def test_purge_does_not_wait_for_the_delete_delay_of_the_bucket(start_own, tmp_path):
     bucket = DirectoryBucket(tmp_path / "bucket")
     delay = {"millrace.remote.storage.delete.delay.ms": 3_600_000}
-    cluster, ctl = start_own(nodes=1, **cluster_options(bucket, delay))
+    cluster, ctl = start_own(nodes=1, **cluster_options(bucket, KEEP_FOR_AN_HOUR | delay))
     partition = Partition.create(cluster)
     partition.write_objects(1)
     directory = partition.directory(bucket)

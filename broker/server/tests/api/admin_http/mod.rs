@@ -103,6 +103,8 @@ async fn metric_names_types_and_labels_are_stable() {
         millrace_work_queued_jobs gauge [pool]
         millrace_work_seconds counter [pool]
         millrace_topics gauge []
+        millrace_deleted_topics gauge []
+        millrace_deleted_topic_bytes gauge []
         millrace_partitions gauge [state]
         millrace_topic_partitions gauge [topic]
         millrace_topic_produced_bytes counter [topic]

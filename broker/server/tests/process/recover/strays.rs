@@ -116,7 +116,8 @@ async fn replicas_newer_than_the_backup_are_kept_until_adopted_or_deleted() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn second_bootstrap_keeps_a_replica_that_has_lost_its_label() {
-    let brokers = with_metadata_directories(1);
+    let mut brokers = with_metadata_directories(1);
+    brokers.add_settings(0, "millrace.deleted.topic.retention.ms=0\n");
     let [second, spare] = ["second", "spare"].map(|name| brokers.dirs[0].path().join(name));
     let running = block_in_place(|| brokers.start(0));
     let client = brokers.client_for(&[0]);
