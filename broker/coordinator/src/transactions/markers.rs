@@ -319,9 +319,10 @@ impl TransactionCoordinators {
         guard: TransactionGuard,
         slot: impl Future<Output = Option<OwnedSemaphorePermit>>,
     ) -> Result<(), ErrorCode> {
+        // Only an empty partition can continue a log in the bucket, so the marker must wait for that.
         let handle = hosted
             .partition(index)
-            .filter(|it| it.positions().is_serving_leader())
+            .filter(|it| it.positions().is_serving_leader() && !hosted.topic.is_restoring(index))
             .ok_or(ErrorCode::NotLeaderOrFollower)?;
 
         let now_ms = clock::now_ms();
