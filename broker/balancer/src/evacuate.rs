@@ -21,9 +21,15 @@ pub fn run(
             );
         }
     }
-    // Large replicas go first, while there is still a choice of brokers with enough space.
-    replicas.sort_by_key(|(partition, ..)| {
-        (Reverse(model.partitions[*partition].load.bytes), *partition)
+    // Large replicas go first, while there is still a choice of brokers with enough space. Those
+    // of kept topics go last.
+    replicas.sort_by_key(|(at, ..)| {
+        let partition = &model.partitions[*at];
+        (
+            partition.topic.is_kept(),
+            Reverse(partition.load.bytes),
+            *at,
+        )
     });
 
     let targets = model.balanced_nodes();

@@ -140,7 +140,7 @@ impl<'a> Model<'a> {
 
             for (index, partition) in topic.partitions.iter().enumerate() {
                 // The planner must not panic if a replica's broker is missing from the image.
-                let replicas = partition
+                let replicas: Vec<usize> = partition
                     .target_members()
                     .map(|(_, id)| {
                         *positions
@@ -149,6 +149,11 @@ impl<'a> Model<'a> {
                     })
                     .collect();
                 let status = (input.partition)(partition.group);
+                if topic.is_kept() && !partition.is_reassigning() && !model.is_leaving(&replicas) {
+                    model.credit_kept_partition(topic, &replicas, status.load.bytes);
+                    continue;
+                }
+
                 let limit = match () {
                     () if !partition.can_be_reassigned() => Mobility::Offline,
                     () if topic.is_pinned || partition.is_reassigning() => Mobility::EvacuationOnly,
@@ -174,6 +179,25 @@ impl<'a> Model<'a> {
             node.available_bytes -= node.available_bytes / HEADROOM_DIVISOR;
         }
         model
+    }
+
+    /// Returns whether one of these brokers is being evacuated.
+    fn is_leaving(&self, replicas: &[usize]) -> bool {
+        let is_evacuated = |node: &usize| matches!(self.nodes[*node].role, NodeRole::Evacuated(_));
+        replicas.iter().any(is_evacuated)
+    }
+
+    /// Accounts for a kept partition that stays where it is. It is not load, and gives way to the
+    /// replicas that are moved to its brokers, so it is left out and its space counts as available.
+    fn credit_kept_partition(&mut self, topic: &Topic, replicas: &[usize], bytes: u64) {
+        let is_held = topic.deletion.as_ref().is_some_and(|it| it.is_held);
+        for node in replicas {
+            let node = &mut self.nodes[*node];
+            node.max_replicas = node.max_replicas.saturating_sub(1);
+            if node.is_up && !is_held {
+                node.available_bytes = node.available_bytes.saturating_add(bytes);
+            }
+        }
     }
 
     /// Builds each broker's set at once, which is much faster than inserting into it.

@@ -49,12 +49,24 @@ pub(crate) fn blocked_reassignments(
     model
         .partitions
         .iter()
-        .filter(|partition| partition.current().is_reassigning() && !partition.topic.is_kept())
+        .filter(|partition| partition.current().is_reassigning())
         .filter_map(|partition| Some((partition.current().group, explain(partition)?)))
         .collect()
 }
 
 fn explain(partition: &PartitionModel<'_>) -> Option<BlockedReassignment> {
+    let mut blocked = explain_wait(partition)?;
+    if partition.topic.is_kept() {
+        blocked.explanation = format!(
+            "a reassignment of the deleted topic {} cannot end; start its brokers, or remove it \
+             with `millracectl topic delete --purge`",
+            partition.topic.name
+        );
+    }
+    Some(blocked)
+}
+
+fn explain_wait(partition: &PartitionModel<'_>) -> Option<BlockedReassignment> {
     let name = format!("{}-{}", partition.topic.name, partition.index);
     if partition.mobility == Mobility::Offline {
         return Some(BlockedReassignment {

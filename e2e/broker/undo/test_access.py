@@ -60,6 +60,17 @@ def test_only_an_administrator_of_the_cluster_undeletes(cluster, ctl, name):
     assert_audited(cluster, "operator", name, f"undelete as {name}")
 
 
+def test_new_name_must_deny_the_readers_that_the_old_one_denies(cluster, ctl, name):
+    create_filled(cluster, name)
+    create_acls(cluster, acl("owner", "TOPIC", name, "READ", "DENY"))
+    delete(cluster, name)
+    undelete = f"topic undelete {name} --as {name}-old"
+    assert "denies User:owner" in ctl.error_of(undelete)
+
+    create_acls(cluster, acl("owner", "TOPIC", f"{name}-old", "READ", "DENY"))
+    ctl.run(undelete)
+
+
 def test_replacing_a_topic_needs_the_right_to_delete_it(cluster, ctl, name):
     create_acls(cluster, acl("operator", "TOPIC", name, "DESCRIBE"))
     create_filled(cluster, name)

@@ -1,6 +1,7 @@
 """Kept topics and saves survive restarts, failovers and drains, and block none of them."""
 
 import pytest
+from harness import assert_stays, wait_until
 from harness.admin import Admin
 from harness.faults import BROKER_DECOMMISSIONED, BROKER_DOWN
 from harness.share_groups import create_share_group, start_offsets
@@ -87,3 +88,37 @@ def test_broker_with_only_a_kept_topic_can_be_unregistered(start_own):
     added.kill()
     Admin(cluster).run("kafka-cluster.sh", "unregister", "--id", added.id)
     assert ctl.deleted("orders") == []
+
+
+def test_kept_topic_is_no_load_for_the_balancer(start_own):
+    cluster, _ = start_own()
+    create_filled(cluster, "old", partitions=60, replication_factor=1)
+    create_filled(cluster, "live", partitions=12, replication_factor=1)
+    delete(cluster, "old")
+    cluster.add_node()
+
+    def counts():
+        states = WireAdmin(cluster).partitions(["live"]).values()
+        return [sum(node in state.replicas for state in states) for node in cluster.nodes]
+
+    wait_until("the live partitions are even", lambda: counts() == [3, 3, 3, 3])
+    assert_stays("they stay even", lambda: counts() == [3, 3, 3, 3], 3)
+
+
+@pytest.mark.expect_warnings(*BROKER_DOWN, "reassignments are blocked", "cannot")
+def test_stuck_move_of_a_kept_topic_does_not_hold_up_a_rebuild(start_own):
+    cluster, _ = start_own({"millrace.balancer.dead.broker.timeout.ms": 6000})
+    lost = cluster.add_node()
+    create_filled(cluster, "old", partitions=8, replica_assignment=[[4]] * 8)
+    create_filled(cluster, "live", replica_assignment=[[1, 2, 4]])
+
+    admin = WireAdmin(cluster)
+    lost.kill()
+    admin.reassign({("old", partition): [3] for partition in range(8)})
+    delete(cluster, "old")
+
+    def is_rebuilt():
+        (state,) = admin.partitions(["live"]).values()
+        return sorted(state.replicas) == [1, 2, 3]
+
+    wait_until("the live partition is rebuilt", is_rebuilt)

@@ -73,6 +73,16 @@ def test_undo_removes_the_offsets_that_a_reset_has_added(cluster, ctl, name):
     assert [committed(cluster, name, name, partition) for partition in (0, 1)] == [2, None]
 
 
+def test_undo_goes_to_the_start_if_the_saved_position_is_gone(cluster, ctl, name):
+    create_filled(cluster, name)
+    commit(cluster, name, name, 2)
+    ctl.run(f"group reset {name} --to end --yes")
+    ctl.run(f"topic trim {name} --before 3 --yes")
+
+    ctl.run(f"group undo {name} --yes")
+    assert committed(cluster, name, name) == 3
+
+
 def test_group_keeps_its_three_latest_saves(cluster, ctl, name):
     create_filled(cluster, name)
     for offset in range(1, 6):

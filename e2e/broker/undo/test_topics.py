@@ -3,7 +3,7 @@
 import base64
 
 import pytest
-from confluent_kafka import TopicPartition
+from confluent_kafka import ShareConsumer, TopicPartition
 from harness import wait_until
 from harness.admin import Admin
 from harness.clients import TIMEOUT_S, consume, create_topic
@@ -74,6 +74,19 @@ def test_positions_follow_a_topic_to_another_name_and_leave_its_namesake_alone(c
     ctl.run(f"topic undelete {name} --as {name}-old")
     assert state(cluster, f"{name}-old", name) == (RECORDS, 4, 4)
     assert state(cluster, name, name) == ([b"x", b"y"], 1, 1)
+
+
+def test_share_consumer_gets_the_renamed_topic_by_its_new_name(cluster, ctl, name):
+    create_filled(cluster, name)
+    create_share_group(cluster.bootstrap, name, name, 1, start=2)
+    delete(cluster, name)
+    ctl.run(f"topic undelete {name} --as {name}-old")
+
+    consumer = ShareConsumer(cluster.client_config() | {"group.id": name})
+    consumer.subscribe([f"{name}-old"])
+    received = wait_until("records are delivered", lambda: list(consumer.poll(0.5)))
+    consumer.close()
+    assert [message.value() for message in received] == RECORDS[2:]
 
 
 def test_replaced_namesake_is_kept_with_its_own_positions(cluster, ctl, name):

@@ -1,8 +1,10 @@
 //! Brings back a deleted topic, or the offsets that a group had before a reset or a deletion.
 
-use millrace_client::admin::{DeletedTopic, OffsetSave};
+use crate::offsets::list_all;
+use millrace_client::admin::{CommittedOffset, DeletedTopic, OffsetSave, OffsetSpec};
+use millrace_client::consumer::Isolation;
 use millrace_client::wire::messages::Uuid;
-use millrace_client::{Client, Error};
+use millrace_client::{Client, Error, TopicPartition};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Returns the deleted topic with this name and ID, or without an ID, the one that was deleted last.
@@ -37,6 +39,7 @@ pub async fn restore_offsets(kafka: &Client, group: &str, save: &OffsetSave) -> 
         return kafka.alter_share_offsets(group, &starts.collect()).await;
     }
 
+    skip_removed_records(kafka, &mut present).await?;
     let results = kafka.reset_group_offsets(group, &present).await?;
     results.into_values().collect::<Result<(), Error>>()?;
     if absent.is_empty() {
@@ -44,4 +47,24 @@ pub async fn restore_offsets(kafka: &Client, group: &str, save: &OffsetSave) -> 
     }
     let results = kafka.delete_group_offsets(group, &absent).await?;
     results.into_values().collect()
+}
+
+/// Raises each offset to its partition's start. A consumer would otherwise find it out of range, and
+/// by default jump to the end.
+async fn skip_removed_records(
+    kafka: &Client,
+    offsets: &mut BTreeMap<TopicPartition, CommittedOffset>,
+) -> Result<(), Error> {
+    let partitions = Vec::from_iter(offsets.keys().cloned());
+    let isolation = Isolation::ReadUncommitted;
+    let starts = list_all(kafka, &partitions, OffsetSpec::Earliest, isolation).await?;
+
+    for (partition, start) in starts {
+        if let Some(saved) = offsets.get_mut(&partition)
+            && saved.offset < start
+        {
+            *saved = CommittedOffset::at(start);
+        }
+    }
+    Ok(())
 }

@@ -16,11 +16,15 @@ impl ShareGroup {
         let members = Vec::from_iter(self.members.values());
         let mut by_subscribers: BTreeMap<Vec<usize>, Vec<PartitionId>> = BTreeMap::new();
         for (&topic, tracked) in &self.topics {
+            // An undeletion may have given the topic another name than the tracked one.
+            let Some(current) = catalog.topic_by_id(&topic) else {
+                continue;
+            };
+
             let subscribers: Vec<usize> = (0..members.len())
-                .filter(|&member| members[member].topics.contains(&tracked.name))
+                .filter(|&member| members[member].topics.contains(&current.name))
                 .collect();
-            let exists = catalog.topic_by_id(&topic).is_some();
-            if exists && !subscribers.is_empty() && !tracked.ready.is_empty() {
+            if !subscribers.is_empty() && !tracked.ready.is_empty() {
                 let partitions = tracked
                     .ready
                     .iter()

@@ -13,6 +13,10 @@ use uuid::Uuid;
 /// Every broker looks at each kept topic once a second, and one response lists them all.
 pub const MAX_KEPT_TOPICS: usize = 1_000;
 
+/// The limit that includes topics whose size is not known yet. Most topics of a bulk deletion turn
+/// out to be empty or small a few seconds later, and must not push out larger ones meanwhile.
+const MAX_WITH_UNMEASURED: usize = 5 * MAX_KEPT_TOPICS;
+
 /// Returns the kept topics that must be removed before `change` is applied to `image`.
 pub(crate) fn make_room(
     image: &MetadataImage,
@@ -80,11 +84,24 @@ fn victims_of_limits(
 
     if matches!(change, ChangeKind::TopicDeleted(record) if record.deletion.is_some()) {
         eviction.evict_while(
-            |image| image.topics.kept_count() >= MAX_KEPT_TOPICS,
+            |image| measured_count(image) >= MAX_KEPT_TOPICS,
+            is_measured,
+        );
+        eviction.evict_while(
+            |image| image.topics.kept_count() >= MAX_WITH_UNMEASURED,
             |_| true,
         );
     }
     eviction.victims
+}
+
+fn is_measured(topic: &Topic) -> bool {
+    topic.deletion.as_ref().is_some_and(|it| it.size.is_some())
+}
+
+fn measured_count(image: &MetadataImage) -> usize {
+    let topics = image.topics.kept();
+    topics.filter(|(topic, _)| is_measured(topic)).count()
 }
 
 /// The victims so far, and an image without them.

@@ -177,13 +177,25 @@ fn pipeline_meets_no_limit_and_leaves_a_large_topic_alone() {
         let mut controller = limited(image_bytes, usize::MAX);
         let large = controller.keep("large", "ci", Some(1 << 30));
         for _ in 0..MAX_KEPT_TOPICS + 10 {
-            controller.keep("test", "ci", None);
+            controller.keep("test", "ci", Some(1));
         }
 
         let image = controller.image();
         assert!(image.stored_topic(&large).is_some());
         assert!(image.usage.bytes() <= image_bytes && image.topics.kept_count() <= MAX_KEPT_TOPICS);
     }
+}
+
+#[test]
+fn bulk_deletion_pushes_out_no_topic_before_its_sizes_are_known() {
+    let mut controller = limited(usize::MAX, usize::MAX);
+    let earlier = [1 << 20, 1 << 30].map(|bytes| controller.keep("orders", "ci", Some(bytes)));
+    for _ in 0..MAX_KEPT_TOPICS + 10 {
+        controller.keep("test", "ci", None);
+    }
+
+    let image = controller.image();
+    assert!(earlier.iter().all(|id| image.stored_topic(id).is_some()));
 }
 
 #[test]

@@ -82,6 +82,10 @@ pub async fn undelete(options: UndeleteOptions, session: &Session) -> Result<()>
         && let Some(live) = topic::find_if_exists(&kafka, name).await?
     {
         session.preview(&Value::from_iter([row(topic)]));
+        output::note(format!(
+            "Stop the clients of {name} first. A running consumer overwrites its group's position \
+             in the deleted topic, and a running idempotent producer can fail."
+        ));
         session.confirm(&format!(
             "delete the live topic {name} (ID {}), and put the deleted topic with ID {} in its place",
             uuid::to_text(live.id),

@@ -6,11 +6,12 @@
 use super::delete_topics::{check_deletion_is_enabled, soft_deletion};
 use crate::{Reply, RequestContext, code, text};
 use millrace_config::topic_name;
-use millrace_metadata::acls::{Operation, ResourceType};
+use millrace_metadata::acls::{AclFilter, Operation, PatternFilter, Permission, ResourceType};
 use millrace_metadata::{self as metadata, MetadataCommand};
 use millrace_serving::ApiError;
 use millrace_wire::ErrorCode;
 use millrace_wire::messages::{UndeleteTopicRequest, UndeleteTopicResponse};
+use std::collections::BTreeSet;
 
 pub async fn handle(
     ctx: &RequestContext,
@@ -27,6 +28,9 @@ pub async fn handle(
 async fn undelete(ctx: &RequestContext, request: &UndeleteTopicRequest) -> Result<(), ApiError> {
     let name = request.name.as_str();
     check_name(name)?;
+    if let Some(topic) = ctx.broker.metadata.image().stored_topic(&request.topic_id) {
+        check_protection_stays(ctx, &topic.name, name)?;
+    }
 
     let mut replaced = None;
     if !request.replaced_topic_id.is_nil() {
@@ -55,6 +59,43 @@ async fn undelete(ctx: &RequestContext, request: &UndeleteTopicRequest) -> Resul
     tracing::info!(topic = name, "topic undeleted");
     ctx.broker.await_replicas_until(deadline).await;
     Ok(())
+}
+
+/// Rejects a new name that would open the records to those whom the old name's ACLs keep out.
+fn check_protection_stays(ctx: &RequestContext, old: &str, new: &str) -> Result<(), ApiError> {
+    let config = &ctx.broker.static_config;
+    if !config.has_authorizer() {
+        return Ok(());
+    }
+
+    let acls = ctx.broker.metadata.acls();
+    let refuse = |reason: String| Err(ApiError::new(ErrorCode::PolicyViolation, reason));
+    let has_acls = |name| acls.applying_to(ResourceType::Topic, name).next().is_some();
+    if config.allow_everyone_if_no_acl_found && has_acls(old) && !has_acls(new) {
+        return refuse(format!(
+            "Everyone could read the topic, because '{new}' has no ACL. Create one first."
+        ));
+    }
+
+    let denied_readers = |name: &str| {
+        let filter = AclFilter {
+            resource_type: Some(ResourceType::Topic),
+            pattern: PatternFilter::Match,
+            name: Some(name.to_owned()),
+            permission: Some(Permission::Deny),
+            ..AclFilter::default()
+        };
+        acls.matching(&filter)
+            .filter(|acl| matches!(acl.operation, Operation::Read | Operation::All))
+            .map(|acl| (acl.principal, acl.host))
+            .collect::<BTreeSet<_>>()
+    };
+    match denied_readers(old).difference(&denied_readers(new)).next() {
+        Some((principal, _)) => refuse(format!(
+            "An ACL denies {principal} Read on '{old}', but not on '{new}'. Create that ACL first."
+        )),
+        None => Ok(()),
+    }
 }
 
 fn check_name(name: &str) -> Result<(), ApiError> {
