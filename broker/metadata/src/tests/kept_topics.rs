@@ -22,7 +22,7 @@ fn undelete(id: Uuid, name: &str, replaced: Option<Uuid>) -> MetadataCommand {
 
 impl TestController {
     /// Creates a topic with a new ID, whatever its name.
-    fn create_anew(&mut self, name: &str, partitions: u32) -> Uuid {
+    fn create_topic(&mut self, name: &str, partitions: u32) -> Uuid {
         let MetadataCommand::CreateTopic(mut new) = create(name, partitions) else {
             unreachable!("`create` returns a CreateTopic command");
         };
@@ -40,7 +40,7 @@ impl TestController {
 
     /// Creates and deletes a topic, and reports its size if that is given.
     fn keep(&mut self, name: &str, principal: &str, bytes: Option<u64>) -> Uuid {
-        let id = self.create_anew(name, 1);
+        let id = self.create_topic(name, 1);
         let version = self.soft_delete(id, principal);
 
         let has_records = true;
@@ -62,10 +62,10 @@ impl TestController {
 #[test]
 fn kept_topic_is_hidden_but_keeps_its_replicas() {
     let mut controller = TestController::new();
-    let old = controller.create_anew("a.b", 2);
+    let old = controller.create_topic("a.b", 2);
     let group = controller.image().topic("a.b").unwrap().partitions[0].group;
     controller.soft_delete(old, "alice");
-    let new = controller.create_anew("a_b", 1);
+    let new = controller.create_topic("a_b", 1);
 
     for image in [&*controller.image(), &controller.restored()] {
         assert!(image.topic("a.b").is_none() && image.topic_by_id(&old).is_none());
@@ -85,7 +85,7 @@ fn kept_topic_is_hidden_but_keeps_its_replicas() {
 fn undeletion_needs_a_free_name_or_the_topic_to_replace() {
     let mut controller = TestController::new();
     let old = controller.keep("orders", "alice", None);
-    let new = controller.create_anew("orders", 1);
+    let new = controller.create_topic("orders", 1);
 
     for replaced in [None, Some(Uuid::max())] {
         let rejection = controller
@@ -112,7 +112,7 @@ fn undeletion_needs_a_free_name_or_the_topic_to_replace() {
 #[test]
 fn delayed_removal_or_purge_spares_an_undeleted_topic() {
     let mut controller = TestController::new();
-    let id = controller.create_anew("orders", 1);
+    let id = controller.create_topic("orders", 1);
     let removal = MetadataCommand::RemoveKeptTopics {
         topics: [(id, controller.soft_delete(id, "alice"))].into(),
         cause: RemovalCause::Expired,
@@ -143,7 +143,7 @@ fn smallest_topic_of_the_principal_with_the_most_gives_way() {
     let mut victims = Vec::new();
     for number in 0..5 {
         let mut before = controller.kept_names();
-        controller.create_anew(&format!("live-{number}"), 1);
+        controller.create_topic(&format!("live-{number}"), 1);
         before.retain(|name| !controller.kept_names().contains(name));
         victims.extend(before);
     }
@@ -221,7 +221,7 @@ fn kept_topic_does_not_keep_a_broker_registered() {
 #[test]
 fn only_a_user_removes_a_kept_topic_after_a_rewind() {
     let mut controller = limited(usize::MAX, 1);
-    let id = controller.create_anew("orders", 1);
+    let id = controller.create_topic("orders", 1);
     let version = controller.soft_delete(id, "alice");
     controller
         .machine
@@ -233,7 +233,7 @@ fn only_a_user_removes_a_kept_topic_after_a_rewind() {
         cause: RemovalCause::Expired,
     };
     controller.submit(removal).unwrap();
-    controller.create_anew("other", 1);
+    controller.create_topic("other", 1);
     assert_eq!(controller.kept_names(), ["orders"]);
 
     controller

@@ -2,7 +2,7 @@
 //! namesake, or in the place of one. It must then have the records and the offset of exactly the
 //! committed transactions, and the namesake must keep its own.
 //!
-//! Each round has its own names. A round whose first steps fail under the faults is given up.
+//! Each round has its own names. A round whose first steps fail under the faults is abandoned.
 
 use super::producers::producer_config;
 use super::think;
@@ -52,7 +52,7 @@ pub async fn run(world: &'static World) {
         number += 1;
         let name = format!("{UNDELETED_TOPIC_PREFIX}{number}");
         if let Err(error) = (Round { world, name }).run().await {
-            tracing::info!(number, %error, "giving up a round of undeletion");
+            tracing::info!(number, %error, "abandoning a round of undeletion");
         }
         think(500).await;
     }
