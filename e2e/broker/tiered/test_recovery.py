@@ -21,6 +21,8 @@ from .support import (
     wait_for_backup,
 )
 
+RETENTION = "millrace.deleted.topic.retention.ms"
+
 pytestmark = [
     pytest.mark.millrace_only("the tests restore Millrace's metadata"),
     pytest.mark.expect_warnings(
@@ -157,11 +159,23 @@ def test_stray_that_becomes_a_separate_topic_gets_its_own_objects(cluster, bucke
 
 
 @pytest.mark.expect_warnings(*ADOPTION, "its data is not in any directory")
+def test_stray_of_a_kept_topic_is_not_adopted(cluster):
+    Partition.create(cluster).write_objects(1)
+    back_up(cluster)
+    add_partition(cluster, seed=1)
+    restore(cluster, {RETENTION: 3_600_000})
+    Admin(cluster).run("kafka-topics.sh", "--delete", "--topic", "events")
+
+    command = "strays adopt server.properties --topic events --as recovered"
+    assert "topic undelete" in millrace(cluster.nodes[1], command, succeeds=False)
+
+
+@pytest.mark.expect_warnings(*ADOPTION, "its data is not in any directory")
 def test_adopting_the_stray_of_a_deleted_topic_saves_its_objects(cluster, bucket):
     Partition.create(cluster).write_objects(1)
     back_up(cluster)
     written = add_partition(cluster, seed=1)
-    restore(cluster, {"millrace.remote.storage.delete.delay.ms": 3_600_000})
+    restore(cluster, {RETENTION: 0, "millrace.remote.storage.delete.delay.ms": 3_600_000})
     Admin(cluster).run("kafka-topics.sh", "--delete", "--topic", "events")
     adopt(cluster)
     recovered = Partition(cluster, "recovered", 1)

@@ -43,6 +43,11 @@ pub enum StrayError {
          stray's records"
     )]
     GroupInUse(String),
+    #[error(
+        "the stray belongs to the deleted topic '{0}', which is still kept, and whose removal would \
+         delete the adopted records; run `millracectl topic undelete` first"
+    )]
+    TopicIsKept(String),
     #[error("the broker is shutting down")]
     Stopped,
 }
@@ -122,6 +127,14 @@ fn plan(
     label: &ReplicaLabel,
     name: Option<String>,
 ) -> Result<Adoption, StrayError> {
+    let located = image.topics.locate(group).map(|(topic, _)| topic);
+    let unlabelled = located.filter(|_| label.topic_id.is_nil());
+    if let Some(topic) = image.stored_topic(&label.topic_id).or(unlabelled)
+        && topic.is_kept()
+    {
+        return Err(StrayError::TopicIsKept(topic.name.clone()));
+    }
+
     let groups = label
         .group_ranges
         .iter()
