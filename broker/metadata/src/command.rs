@@ -56,8 +56,9 @@ pub enum MetadataCommand {
     /// Deletes a live topic without keeping it.
     DeleteTopic(Uuid),
     SoftDeleteTopic(SoftDeletion),
-    /// Removes a topic together with its objects in the bucket. Rejected unless `is_kept` describes
-    /// it, so that a purge cannot hit a topic that has just been undeleted.
+    /// Removes a topic together with its objects in the bucket. `is_kept` says whether the caller
+    /// expects a deleted topic or a live one. A mismatch is rejected, so that a purge cannot hit a
+    /// topic that has just been undeleted.
     PurgeTopic {
         id: Uuid,
         is_kept: bool,

@@ -108,7 +108,7 @@ impl Session {
     }
 
     /// Returns a command about the topic or group `name`, for the user to paste into a shell. It
-    /// names this session's cluster, because another context may be the current one by then.
+    /// selects this session's cluster explicitly, because the user may switch contexts first.
     pub fn command_line(&self, command: &str, name: &str, option: &str) -> String {
         let connection = &self.connection;
         let context = self

@@ -170,7 +170,8 @@ impl TransactionCoordinators {
         false
     }
 
-    /// Has the remaining topics removed if all of them are deleted ones.
+    /// If only deleted topics still lack the marker, asks the controller to remove them for good,
+    /// so that the transaction can end.
     async fn remove_kept_topics(&self, remaining: &MarkerTargets) {
         let image = self.metadata.image();
         let kept = remaining.keys().map(|target| {

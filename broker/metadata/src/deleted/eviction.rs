@@ -1,4 +1,4 @@
-//! Chooses the kept topics that give way to a change.
+//! Chooses which deleted topics to remove early, so that a metadata change fits the limits.
 //!
 //! The limits admit a change as if no topic were kept. The same log entry then removes kept topics
 //! until the whole image is within the limits again, so a client never meets a limit because of them.
@@ -130,8 +130,8 @@ impl Eviction {
     }
 }
 
-/// Orders the selected kept topics so that each is the least valuable one of the principal that then
-/// has the most.
+/// Returns the selected kept topics in the order of their removal. Each step takes the principal
+/// that has the most kept topics left, and removes the least valuable of them.
 fn eviction_order(image: &MetadataImage, is_selected: impl Fn(&Topic) -> bool) -> Vec<Uuid> {
     let mut by_principal: BTreeMap<&str, Vec<(Uuid, &Deletion)>> = BTreeMap::new();
     for (topic, deletion) in image.topics.kept() {

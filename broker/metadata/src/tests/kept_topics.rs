@@ -1,4 +1,4 @@
-//! Deleted topics that are kept: their undeletion, and how they give way.
+//! Tests of undeleting a topic, and of removing deleted topics early when a limit is reached.
 
 use super::*;
 use crate::deleted::eviction::MAX_KEPT_TOPICS;

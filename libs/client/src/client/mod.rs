@@ -208,8 +208,8 @@ impl Client {
         Err(Error::from_code(ErrorCode::NotLeaderOrFollower, None))
     }
 
-    /// Waits for the response of broker `id`, unless that is overdue and the broker leads none of
-    /// `partitions` any more. The outcome is then unknown, as after the request's timeout.
+    /// Waits for the response of broker `id`. Stops early if the response is overdue and the broker
+    /// no longer leads any of `partitions`. The outcome is then unknown, as after a timeout.
     ///
     /// `max_wait` is the time for which the request asks the broker to delay its response.
     pub(crate) async fn leader_response<T>(
