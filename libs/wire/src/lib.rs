@@ -46,6 +46,7 @@ pub mod features;
 pub mod frame;
 pub mod group_records;
 pub mod ignored_config;
+pub mod last_resort_tag;
 pub mod messages;
 pub mod meta_properties;
 pub mod mirror;

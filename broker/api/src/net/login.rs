@@ -152,6 +152,7 @@ pub async fn run(
         deferred_appends: Default::default(),
         early_batches: Default::default(),
         software: handshake.software,
+        last_resort_since: Default::default(),
         client: Default::default(),
     };
     Some((stream, caller))

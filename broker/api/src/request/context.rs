@@ -57,6 +57,8 @@ pub struct Caller {
     pub(crate) early_batches: Mutex<EarlyBatches>,
     /// The client's software name and version, once reported in ApiVersions (KIP-511).
     pub software: OnceLock<(String, String)>,
+    /// When the client said that it can reach no other broker.
+    pub(crate) last_resort_since: OnceLock<Instant>,
     /// The client under which the connection is listed.
     pub(crate) client: Mutex<Option<ClientConnection>>,
 }

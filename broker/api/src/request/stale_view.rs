@@ -15,6 +15,9 @@ const REASON: &str = "this broker's metadata is stale, so the client should ask 
 /// How often a request that is waiting for the metadata looks whether the view has become stale.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
+/// How long a client that can reach no other broker is answered, before it must look for one again.
+const LAST_RESORT_PERIOD: Duration = Duration::from_secs(30);
+
 /// Returns what an API needs the view for. The handler of Metadata decides that for each request.
 fn view_use_of(api: ApiKey) -> Option<ViewUse> {
     match api {
@@ -76,9 +79,24 @@ pub(super) fn guard(
 impl RequestContext {
     /// Fails with the reason to close the connection, if another broker should answer the request.
     pub(crate) fn check_view_for(&self, purpose: ViewUse) -> Result<(), String> {
-        if self.broker.replicas.cluster().sickness().turn_away(purpose) {
+        let sickness = self.broker.replicas.cluster().sickness();
+        if !self.is_last_resort() && sickness.turn_away(purpose) {
             return Err(REASON.to_owned());
         }
         Ok(())
+    }
+
+    /// Records that the client can reach no other broker.
+    pub(crate) fn note_last_resort(&self) {
+        let _ = self.caller.last_resort_since.set(self.received_at);
+    }
+
+    /// Returns whether neither the client nor this broker can reach a broker with a current view.
+    fn is_last_resort(&self) -> bool {
+        let Some(since) = self.caller.last_resort_since.get() else {
+            return false;
+        };
+        let sickness = self.broker.replicas.cluster().sickness();
+        since.elapsed() < LAST_RESORT_PERIOD && sickness.better_broker().is_none()
     }
 }

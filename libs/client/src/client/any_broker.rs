@@ -4,6 +4,7 @@
 //! |---|---|
 //! | Responds, but retries keep failing | Moves to the next broker; see `selector` |
 //! | Closes the connection during a request | Moves at once, and repeats a lookup there |
+//! | Does so, and no other broker can be reached | Returns, and asks for stale metadata |
 //! | Does not respond | Also sends a lookup to the next broker, and uses the first response |
 //!
 //! A *lookup* is a request that changes nothing, such as Metadata, and so is safe to send twice. No
@@ -63,10 +64,16 @@ impl Client {
             }
         };
 
+        let address = connection.address();
+        if self.shared.selector.lock().is_last_resort(address) {
+            // A failure shows again in the caller's own request.
+            let _ = Box::pin(connection.declare_last_resort()).await;
+        }
+
         self.shared
             .selector
             .lock()
-            .record_connected(connection.address(), action, Instant::now());
+            .record_connected(address, action, Instant::now());
         Ok(connection)
     }
 

@@ -41,6 +41,8 @@ struct FailureStreak {
     /// The streak ends unless another failure occurs before this time.
     expires_at: Instant,
     move_delay: Duration,
+    /// The addresses whose connections have closed during a request.
+    dropped_by: HashSet<Address>,
 }
 
 /// The broker that serves the requests for any broker, and the evidence against it.
@@ -90,9 +92,10 @@ impl BrokerSelector {
         }
 
         self.may_be_silent |= error.is_timeout();
-        if let (Error::Disconnected { address, .. }, Some(current)) = (error, &self.current) {
-            self.has_dropped_request |= *address == current.to_string();
-        }
+        let dropped_by = self.current.clone().filter(|current| {
+            matches!(error, Error::Disconnected { address, .. } if *address == current.to_string())
+        });
+        self.has_dropped_request |= dropped_by.is_some();
 
         // The retry of a request that has timed out may take as long to fail.
         let mut expires_at = now + MAX_FAILURE_GAP;
@@ -106,7 +109,9 @@ impl BrokerSelector {
             last_failure_at: now,
             expires_at,
             move_delay: MIN_MOVE_DELAY,
+            dropped_by: HashSet::new(),
         });
+        streak.dropped_by.extend(dropped_by);
         streak.last_failure_at = now;
         streak.expires_at = streak.expires_at.max(expires_at);
     }
@@ -142,6 +147,13 @@ impl BrokerSelector {
             addresses.rotate_left(index + 1);
         }
         addresses
+    }
+
+    /// Returns whether the search for a broker that does not drop requests has led back to one that
+    /// does. Call this before [`Self::record_connected`].
+    pub fn is_last_resort(&self, address: &Address) -> bool {
+        let has_dropped_earlier = |streak: &FailureStreak| streak.dropped_by.contains(address);
+        self.has_dropped_request && self.streak.as_ref().is_some_and(has_dropped_earlier)
     }
 
     /// Records that `action` has been carried out, and has resulted in a connection to `address`.
@@ -248,5 +260,6 @@ mod tests {
         let action = selector.action(now);
         assert_eq!(action, ConnectionAction::Leave);
         assert_eq!(selector.take_preferred(action), None);
+        assert!(selector.is_last_resort(&broker(1)) && !selector.is_last_resort(&broker(2)));
     }
 }

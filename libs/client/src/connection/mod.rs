@@ -31,6 +31,7 @@ use crate::{ClientConfig, Error};
 use bytes::{Buf, Bytes};
 use login::SaslSession;
 use meter::Metering;
+use millrace_wire::last_resort_tag::LAST_RESORT_TAG;
 use millrace_wire::{ApiKey, ErrorCode, encode_request};
 use std::marker::PhantomData;
 use std::sync::Arc;
@@ -42,6 +43,9 @@ use tokio::time::Instant;
 
 /// The maximum number of in-flight requests per connection. Further requests wait for a permit.
 const MAX_IN_FLIGHT: usize = 64;
+
+/// The first version of ApiVersions with the client's software name and with tagged fields.
+const FIRST_API_VERSIONS_WITH_TAGS: i16 = 3;
 
 /// A handle to one connection to a broker. Clones share the socket, and may send concurrently. A
 /// connection that has closed never reopens.
@@ -62,6 +66,12 @@ struct Shared {
     requests: mpsc::Sender<OutgoingRequest>,
     in_flight_permits: Arc<Semaphore>,
     metering: Metering,
+}
+
+fn api_versions_request() -> ApiVersionsRequest {
+    ApiVersionsRequest::default()
+        .with_client_software_name(StrBytes::from_static_str("millrace-client"))
+        .with_client_software_version(StrBytes::from_static_str(env!("CARGO_PKG_VERSION")))
 }
 
 impl Connection {
@@ -95,9 +105,7 @@ impl Connection {
     /// version responds in version 0 with `UNSUPPORTED_VERSION` (35) and the versions that it does
     /// support, and the request is then repeated with one of those.
     async fn negotiate(&self) -> Result<Versions, Error> {
-        let mut request = ApiVersionsRequest::default();
-        request.client_software_name = StrBytes::from_static_str("millrace-client");
-        request.client_software_version = StrBytes::from_static_str(env!("CARGO_PKG_VERSION"));
+        let request = api_versions_request();
         let newest = *ApiKey::ApiVersions.versions().end();
         let response = self.request_api_versions(newest, &request).await?;
         if ErrorCode::from(response.error_code) != ErrorCode::UnsupportedVersion {
@@ -106,7 +114,7 @@ impl Connection {
         }
         let known = Versions::from_response(&response).choose(ApiKey::ApiVersions, newest);
         let request = match known {
-            Some(version) if version >= 3 => request,
+            Some(version) if version >= FIRST_API_VERSIONS_WITH_TAGS => request,
             _ => ApiVersionsRequest::default(),
         };
         let response = self
@@ -114,6 +122,22 @@ impl Connection {
             .await?;
         Error::check(response.error_code, None)?;
         Ok(Versions::from_response(&response))
+    }
+
+    /// Tells the broker that the client can reach no other one, so that it answers the following
+    /// requests even if its metadata is stale.
+    pub(crate) async fn declare_last_resort(&self) -> Result<(), Error> {
+        let version = self.negotiated_version::<ApiVersionsRequest>(i16::MAX)?;
+        if version < FIRST_API_VERSIONS_WITH_TAGS {
+            return Ok(());
+        }
+
+        let mut request = api_versions_request();
+        let tags = &mut request.unknown_tagged_fields;
+        tags.insert(LAST_RESORT_TAG, Bytes::new());
+
+        // A broker handles a connection's requests in order, so the response need not be awaited.
+        self.enqueue(version, &request).await.map(drop)
     }
 
     async fn request_api_versions(

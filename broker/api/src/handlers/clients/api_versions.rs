@@ -4,6 +4,7 @@ use crate::{Broker, Reply, RequestContext, SERVED, SERVED_BY_CONTROLLERS, code, 
 use millrace_config::name_limits;
 use millrace_metadata::MetadataImage;
 use millrace_metadata::features::{Feature, SUPPORTED, max_level};
+use millrace_wire::last_resort_tag::LAST_RESORT_TAG;
 use millrace_wire::messages::ApiVersionsRequest;
 use millrace_wire::messages::api_versions_response::{
     ApiVersion, ApiVersionsResponse, FinalizedFeatureKey, SupportedFeatureKey,
@@ -31,6 +32,9 @@ pub async fn handle(
         &ctx.caller.software,
     );
 
+    if request.unknown_tagged_fields.contains_key(&LAST_RESORT_TAG) {
+        ctx.note_last_resort();
+    }
     if let Some(client) = &ctx.tracked_client {
         ctx.caller.report_software(client);
     }
