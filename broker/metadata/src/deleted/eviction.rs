@@ -7,6 +7,7 @@ use super::{Deletion, KeptTopicsRemoved, RemovalCause};
 use crate::change::ChangeKind;
 use crate::limits::{added_replicas, bytes_before_and_after};
 use crate::{MetadataImage, MetadataLimits, Topic};
+use millrace_common::ports::RaftGroupId;
 use std::collections::BTreeMap;
 use uuid::Uuid;
 
@@ -16,6 +17,9 @@ pub const MAX_KEPT_TOPICS: usize = 1_000;
 /// The limit that includes topics whose size is not known yet. Most topics of a bulk deletion turn
 /// out to be empty or small a few seconds later, and must not push out larger ones meanwhile.
 const MAX_WITH_UNMEASURED: usize = 5 * MAX_KEPT_TOPICS;
+
+/// The size that is assumed for a topic until its brokers report one.
+const ASSUMED_BYTES: u64 = 1 << 20;
 
 /// Returns the kept topics that must be removed before `change` is applied to `image`.
 pub(crate) fn make_room(
@@ -133,40 +137,69 @@ impl Eviction {
 /// Returns the selected kept topics in the order of their removal. Each step takes the principal
 /// that has the most kept topics left, and removes the least valuable of them.
 fn eviction_order(image: &MetadataImage, is_selected: impl Fn(&Topic) -> bool) -> Vec<Uuid> {
-    let mut by_principal: BTreeMap<&str, Vec<(Uuid, &Deletion)>> = BTreeMap::new();
+    let mut by_principal: BTreeMap<&str, Vec<Candidate>> = BTreeMap::new();
     for (topic, deletion) in image.topics.kept() {
         if !deletion.is_held && is_selected(topic) {
-            let topics = by_principal.entry(&deletion.principal).or_default();
-            topics.push((topic.id, deletion));
+            let candidates = by_principal.entry(&deletion.principal).or_default();
+            candidates.push(Candidate::new(topic, deletion));
         }
     }
 
     // A topic's rank is the number of its principal's topics that are more valuable.
     let mut ranked = Vec::new();
-    for mut topics in by_principal.into_values() {
-        sort_by_value(&mut topics);
-        let ranks = topics.into_iter().rev().enumerate();
-        ranked.extend(ranks.map(|(rank, (id, deletion))| (rank, deletion, id)));
+    for mut candidates in by_principal.into_values() {
+        sort_by_value(&mut candidates);
+        ranked.extend(candidates.into_iter().rev().enumerate());
     }
-    ranked.sort_by_key(|(rank, deletion, _)| (std::cmp::Reverse(*rank), value(deletion)));
-    ranked.into_iter().map(|(.., id)| id).collect()
+    ranked.sort_by_key(|(rank, candidate)| (std::cmp::Reverse(*rank), candidate.value()));
+    Vec::from_iter(ranked.into_iter().map(|(_, candidate)| candidate.id))
+}
+
+/// A kept topic that could be removed.
+struct Candidate {
+    id: Uuid,
+    bytes: Option<u64>,
+    deletion_version: u64,
+    /// Raft groups are numbered in the order of their creation, so this tells the topic's age.
+    first_group: Option<RaftGroupId>,
+}
+
+impl Candidate {
+    fn new(topic: &Topic, deletion: &Deletion) -> Candidate {
+        Candidate {
+            id: topic.id,
+            bytes: deletion.size.map(|size| size.bytes),
+            deletion_version: deletion.version,
+            first_group: topic.partitions.first().map(|partition| partition.group),
+        }
+    }
+
+    /// Orders by size, and then from the earliest deletion to the latest.
+    fn value(&self) -> (u64, u64) {
+        (self.bytes.unwrap_or(ASSUMED_BYTES), self.deletion_version)
+    }
 }
 
 /// Sorts one principal's topics, the least valuable first.
 ///
-/// A topic that was deleted a moment ago has no size yet, and may be large. It outranks all measured
-/// topics but the largest, which a fast series of deletions could otherwise push out.
-fn sort_by_value(topics: &mut [(Uuid, &Deletion)]) {
-    topics.sort_by_key(|(_, deletion)| value(deletion));
+/// A topic that was deleted a moment ago has no size yet. Most of those belong to tests, and must not
+/// push out large topics. The one that has existed longest is the likeliest to be large, so only the
+/// largest measured topic outranks it.
+fn sort_by_value(candidates: &mut [Candidate]) {
+    let largest_measured = candidates
+        .iter()
+        .filter(|candidate| candidate.bytes.is_some())
+        .max_by_key(|candidate| candidate.value())
+        .map(|candidate| candidate.id);
+    let oldest_unmeasured = candidates
+        .iter()
+        .filter(|candidate| candidate.bytes.is_none())
+        .min_by_key(|candidate| candidate.first_group)
+        .map(|candidate| candidate.id);
 
-    let measured = topics.partition_point(|(_, deletion)| deletion.size.is_some());
-    if let Some(largest) = measured.checked_sub(1) {
-        topics[largest..].rotate_left(1);
-    }
-}
-
-/// Orders by size, with an unknown size as the largest, and then from old to new.
-fn value(deletion: &Deletion) -> (u64, u64) {
-    let bytes = deletion.size.map_or(u64::MAX, |size| size.bytes);
-    (bytes, deletion.version)
+    candidates.sort_by_key(|candidate| {
+        let is_largest = Some(candidate.id) == largest_measured;
+        let is_oldest = Some(candidate.id) == oldest_unmeasured;
+        (is_largest, is_oldest, candidate.value())
+    });
 }

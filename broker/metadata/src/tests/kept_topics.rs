@@ -199,6 +199,23 @@ fn bulk_deletion_pushes_out_no_topic_before_its_sizes_are_known() {
 }
 
 #[test]
+fn unmeasured_topics_give_way_at_the_replica_limit_before_large_ones() {
+    let mut controller = limited(usize::MAX, 6);
+    let mistake = controller.create_topic("mistake", 1);
+    controller.keep("large", "ci", Some(1 << 30));
+    controller.keep("larger", "ci", Some(1 << 31));
+    for number in 0..20 {
+        controller.keep("test", "ci", None);
+        if number == 10 {
+            controller.soft_delete(mistake, "ci");
+        }
+    }
+
+    let expected = ["large", "larger", "mistake", "test", "test", "test"];
+    assert_eq!(controller.kept_names(), expected);
+}
+
+#[test]
 fn kept_topic_counts_toward_no_allowance() {
     let mut controller = TestController::new();
     let id = topic(controller.submit(by("alice", create("orders", 1))).unwrap()).id;
