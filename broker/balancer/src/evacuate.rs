@@ -52,7 +52,8 @@ pub fn run(
         }
 
         // A kept topic that cannot be moved is removed once it is all that a drain has left.
-        if model.partitions[partition].topic.is_kept() {
+        let topic = model.partitions[partition].topic;
+        if topic.is_kept() && !topic.is_held() {
             continue;
         }
 
@@ -63,6 +64,10 @@ pub fn run(
         if blocker.reason.is_empty() || (target.is_none() && !blocker.lacks_capacity) {
             blocker.lacks_capacity = target.is_none();
             blocker.reason = explain(model, &targets, partition, from);
+            if topic.is_held() {
+                blocker.reason += "; the topic is deleted, and has been kept since a recovery of the \
+                                   metadata, so `millracectl topic delete --purge` also helps";
+            }
         }
     }
 

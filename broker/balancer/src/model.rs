@@ -190,11 +190,10 @@ impl<'a> Model<'a> {
     /// Accounts for a kept partition that stays where it is. It is not load, and gives way to the
     /// replicas that are moved to its brokers, so it is left out and its space counts as available.
     fn credit_kept_partition(&mut self, topic: &Topic, replicas: &[usize], bytes: u64) {
-        let is_held = topic.deletion.as_ref().is_some_and(|it| it.is_held);
         for node in replicas {
             let node = &mut self.nodes[*node];
             node.max_replicas = node.max_replicas.saturating_sub(1);
-            if node.is_up && !is_held {
+            if node.is_up && !topic.is_held() {
                 node.available_bytes = node.available_bytes.saturating_add(bytes);
             }
         }

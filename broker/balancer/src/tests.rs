@@ -11,6 +11,7 @@ use crate::test_cluster::{GIB, MIB, TestCluster};
 use crate::{
     BrokerStatus, Goal, Mobility, Move, PartitionLoad, ReassignmentWait, WaitReason, take_startable,
 };
+use millrace_metadata::deleted::SoftDeletion;
 use millrace_metadata::{BrokerId, BrokerState, MetadataCommand};
 use uuid::Uuid;
 
@@ -152,6 +153,29 @@ fn drain_is_blocked_by_bytes_that_do_not_fit() {
     assert_blocked(&cluster, 2, 1, "has space");
     cluster.capacity_bytes.insert(3, 34 * GIB);
     assert!(cluster.plan().blocked.is_empty());
+}
+
+#[test]
+fn drain_may_use_the_space_of_a_kept_topic() {
+    let mut cluster = TestCluster::new(2);
+    for broker in [0, 1] {
+        let topic = cluster.create_topic_on(vec![vec![broker]], false);
+        cluster.set_loads(topic, [stored(10 * GIB)]);
+    }
+    cluster.statuses.insert(0, BrokerStatus::AboutToDrain);
+    let mut statuses = cluster.broker_statuses();
+    let available_bytes = 5 * GIB;
+    statuses.insert(1, BrokerStatus::Up { available_bytes });
+    assert!(!cluster.plan_with(&statuses).blocked.is_empty());
+
+    let image = cluster.image();
+    let on_target = image.topics.values().find(|topic| topic.has_replica_on(1));
+    cluster.submit(MetadataCommand::SoftDeleteTopic(SoftDeletion {
+        id: on_target.unwrap().id,
+        principal: "alice".to_owned(),
+        now_ms: 0,
+    }));
+    assert!(cluster.plan_with(&statuses).blocked.is_empty());
 }
 
 #[test]

@@ -106,9 +106,15 @@ impl RemoteStorage {
             if bucket.list(&remote.directory).try_next().await?.is_some() {
                 return Ok(());
             }
+
+            let other_remedy = if topic.is_kept() {
+                ", or remove that deleted topic with `millracectl topic delete --purge`"
+            } else {
+                ""
+            };
             result = Err(TaskError::Other(format!(
                 "{} has none of the objects of topic {}; revert any change of the URL, the \
-                 endpoint or the account",
+                 endpoint or the account{other_remedy}",
                 bucket.url(directory),
                 topic.name
             )));

@@ -155,6 +155,12 @@ impl Topic {
         self.deletion.is_some()
     }
 
+    /// Returns whether the topic is kept, and only a user may remove it.
+    pub fn is_held(&self) -> bool {
+        let deletion = self.deletion.as_ref();
+        deletion.is_some_and(|deletion| deletion.is_held)
+    }
+
     pub fn has_replica_on(&self, broker: BrokerId) -> bool {
         self.partitions
             .iter()

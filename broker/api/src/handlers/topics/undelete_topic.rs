@@ -7,7 +7,7 @@ use super::delete_topics::{check_deletion_is_enabled, soft_deletion};
 use crate::{Reply, RequestContext, code, text};
 use millrace_config::topic_name;
 use millrace_metadata::acls::{AclFilter, Operation, PatternFilter, Permission, ResourceType};
-use millrace_metadata::{self as metadata, MetadataCommand};
+use millrace_metadata::{self as metadata, MetadataCommand, Topic};
 use millrace_serving::ApiError;
 use millrace_wire::ErrorCode;
 use millrace_wire::messages::{UndeleteTopicRequest, UndeleteTopicResponse};
@@ -30,6 +30,7 @@ async fn undelete(ctx: &RequestContext, request: &UndeleteTopicRequest) -> Resul
     check_name(name)?;
     if let Some(topic) = ctx.broker.metadata.image().stored_topic(&request.topic_id) {
         check_protection_stays(ctx, &topic.name, name)?;
+        check_bucket_is_configured(ctx, topic)?;
     }
 
     let mut replaced = None;
@@ -96,6 +97,16 @@ fn check_protection_stays(ctx: &RequestContext, old: &str, new: &str) -> Result<
         )),
         None => Ok(()),
     }
+}
+
+/// A broker without a bucket does not start while a live topic is tiered.
+fn check_bucket_is_configured(ctx: &RequestContext, topic: &Topic) -> Result<(), ApiError> {
+    if topic.is_tiered() && ctx.broker.static_config.remote_storage_url.is_none() {
+        let reason = "The topic has records in tiered storage. Configure its bucket on the brokers \
+                      again, with remote.log.storage.system.enable and millrace.remote.storage.url.";
+        return Err(ApiError::new(ErrorCode::InvalidConfig, reason));
+    }
+    Ok(())
 }
 
 fn check_name(name: &str) -> Result<(), ApiError> {
