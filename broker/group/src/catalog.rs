@@ -163,7 +163,7 @@ impl TopicCatalog {
     }
 
     /// Returns the metadata version that preceded a topic's deletion, if the topic is kept.
-    pub(crate) fn deletion_version(&self, id: &Uuid) -> Option<u64> {
+    pub fn deletion_version(&self, id: &Uuid) -> Option<u64> {
         self.kept.get(id).copied()
     }
 

@@ -34,6 +34,7 @@ pub enum SaveCause {
     OffsetsDeleted = 1,
     GroupDeleted = 2,
     TopicDeleted = 3,
+    TopicUndeleted = 4,
 }
 
 /// The description of a save, which each of its records repeats.
@@ -70,6 +71,7 @@ impl SaveCause {
             1 => SaveCause::OffsetsDeleted,
             2 => SaveCause::GroupDeleted,
             3 => SaveCause::TopicDeleted,
+            4 => SaveCause::TopicUndeleted,
             _ => SaveCause::Reset,
         }
     }

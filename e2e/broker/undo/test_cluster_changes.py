@@ -51,6 +51,17 @@ def test_kept_topic_and_saves_survive_a_crash_of_all_brokers_and_a_failover(star
     assert committed(cluster, "billing", "orders") == 2
 
 
+@pytest.mark.expect_warnings(*BROKER_DOWN)
+def test_undeletion_warns_of_partitions_that_have_gone_offline(start_own):
+    cluster, ctl = start_own()
+    create_filled(cluster, "orders", replica_assignment=[[3]])
+    delete(cluster, "orders")
+    cluster.nodes[3].stop()
+
+    undeleted = ctl.run("topic undelete orders --timeout 60s")
+    assert "1 of the topic's partitions have no leader" in undeleted.stderr
+
+
 @pytest.mark.expect_warnings(*BROKER_DECOMMISSIONED)
 def test_drain_moves_a_kept_topic(start_own):
     cluster, ctl = start_own()

@@ -63,6 +63,17 @@ def test_group_that_was_deleted_after_its_topic_comes_back_too(cluster, ctl, nam
     assert position["start_offset" if is_share_group else "committed"] == 2
 
 
+def test_undo_says_that_it_leaves_out_a_deleted_topic(cluster, ctl, name):
+    for topic in (name, f"{name}-deleted"):
+        create_filled(cluster, topic)
+        commit(cluster, name, topic, 2)
+    ctl.run(f"group delete {name} --yes")
+    delete(cluster, f"{name}-deleted")
+
+    assert "leaves out 1 of the save's partitions" in ctl.run(f"group undo {name} --yes").stderr
+    assert committed(cluster, name, name) == 2
+
+
 def test_undo_removes_the_offsets_that_a_reset_has_added(cluster, ctl, name):
     create_filled(cluster, name, partitions=2)
     commit(cluster, name, name, 2)

@@ -102,6 +102,24 @@ def test_replaced_namesake_is_kept_with_its_own_positions(cluster, ctl, name):
     assert state(cluster, name, name) == (RECORDS, 4, 4)
 
 
+def test_position_that_a_running_consumer_overwrites_can_be_restored(cluster, ctl, name):
+    create_filled(cluster, name)
+    commit(cluster, name, name, 4)
+    delete(cluster, name)
+    create_filled(cluster, name, [b"x"])
+
+    with open_consumer(cluster, name, {"auto.offset.reset": "earliest"}) as consumer:
+        consumer.subscribe([name])
+        consume(consumer, 1)
+        ctl.run(f"topic undelete {name} --replace --yes")
+        consumer.commit(offsets=[TopicPartition(name, 0, 1)], asynchronous=False)
+    assert committed(cluster, name, name) == 1
+
+    undone = ctl.json(f"group undo {name} --yes")
+    assert [save["cause"] for save in undone["saves"]] == ["topic undeleted"]
+    assert committed(cluster, name, name) == 4
+
+
 def test_kept_topic_is_unknown_to_kafka_apis_by_name_and_by_id(cluster, ctl, name):
     create_with_groups(cluster, name, RECORDS, 2)
     delete(cluster, name)

@@ -15,6 +15,7 @@ pub use background::ShareLag;
 use crate::GroupCoordinators;
 use crate::peers::{RequestPools, holder_of};
 use millrace_group::Name;
+use millrace_group::saves::NO_OFFSET;
 use millrace_group::share::{PartitionId, ShareProgress, StateOutcome, StateRequest};
 use millrace_limits::{AllowanceRule, Holder};
 use millrace_wire::ErrorCode;
@@ -105,7 +106,7 @@ impl GroupCoordinators {
     }
 
     /// Returns the start offsets of the selected partitions, if `id` is a share group without members.
-    /// A partition whose leader does not answer is left out.
+    /// A partition whose leader does not answer has [`NO_OFFSET`].
     pub async fn idle_share_starts(
         &self,
         holder: &Holder,
@@ -128,9 +129,10 @@ impl GroupCoordinators {
         });
 
         let progress = self.share_progress(holder, id, partitions).await;
-        let starts = progress
-            .into_iter()
-            .filter_map(|(partition, progress)| Some((partition, progress.ok()?.start_offset)));
+        let starts = progress.into_iter().map(|(partition, progress)| {
+            let start = progress.map_or(NO_OFFSET, |progress| progress.start_offset);
+            (partition, start)
+        });
         Ok(starts.collect())
     }
 

@@ -5,11 +5,13 @@
 //! comes back. Each move follows from the catalog as it is now, so a coordinator that has missed a
 //! deletion, or that lags behind its predecessor, still arrives at the right state.
 
-use super::{Group, GroupStateMachine};
+use super::undo::PartitionOffsets;
+use super::{Group, GroupStateMachine, OffsetChange};
 use crate::effects::Effects;
 use crate::offsets::{CommittedOffset, tombstone};
 use crate::saves::{SaveCause, SaveHeader, SaveKey};
 use crate::{Name, Now};
+use std::collections::BTreeMap;
 use uuid::Uuid;
 
 /// A committed offset, with the key under which it is stored.
@@ -31,7 +33,7 @@ impl GroupStateMachine {
         self.followed_version = Some(version);
 
         // All offsets leave their names first, because another topic's may be about to take them.
-        let mut returning = Vec::new();
+        let mut returning: BTreeMap<Name, PartitionOffsets> = BTreeMap::new();
         let mut removal = Vec::new();
         for stored in self.moved_offsets() {
             // A tombstone would also delete a pending offset, which moves after its marker.
@@ -45,7 +47,10 @@ impl GroupStateMachine {
             }
             match self.catalog.deletion_version(&stored.committed.topic_id) {
                 Some(version) => self.set_aside(now, effects, stored, version),
-                None => returning.push(stored),
+                None => {
+                    let offsets = returning.entry(stored.group).or_default();
+                    offsets.push((stored.partition, stored.committed));
+                }
             }
         }
         effects.records.append(&mut removal);
@@ -55,12 +60,12 @@ impl GroupStateMachine {
             let save = self
                 .saves
                 .remove(&group, SaveKey::DeletedTopic(topic), &mut removal);
-            for ((_, partition), committed) in save.into_iter().flat_map(|save| save.offsets) {
-                self.bring_back(effects, &group, partition, committed);
-            }
+            let saved = save.into_iter().flat_map(|save| save.offsets);
+            let offsets = returning.entry(group).or_default();
+            offsets.extend(saved.map(|((_, partition), committed)| (partition, committed)));
         }
-        for stored in returning {
-            self.bring_back(effects, &stored.group, stored.partition, stored.committed);
+        for (group, offsets) in returning {
+            self.bring_back_and_save(now, effects, &group, offsets);
         }
         effects.records.append(&mut removal);
     }
@@ -150,16 +155,41 @@ impl GroupStateMachine {
         effects.records.push(record);
     }
 
+    /// Commits a group's offsets in undeleted topics. A member that has kept running may overwrite
+    /// them with its position in a namesake, so a group with members also gets a save of them.
+    fn bring_back_and_save(
+        &mut self,
+        now: Now,
+        effects: &mut Effects,
+        group: &str,
+        offsets: PartitionOffsets,
+    ) {
+        let mut restored = Vec::new();
+        for (partition, committed) in offsets {
+            if self.bring_back(effects, group, partition, committed.clone()) {
+                restored.push((partition, committed));
+            }
+        }
+
+        if self.has_members(group)
+            && let Some((_, first)) = restored.first()
+        {
+            let change = OffsetChange::new(SaveCause::TopicUndeleted, &first.owner);
+            self.save(now, effects, group, change, restored);
+        }
+    }
+
     /// Commits an offset under its topic's present name, unless the group has it or a later one.
+    /// Returns whether it did.
     fn bring_back(
         &mut self,
         effects: &mut Effects,
         group: &str,
         partition: i32,
         committed: CommittedOffset,
-    ) {
+    ) -> bool {
         let Some(topic) = self.catalog.topic_by_id(&committed.topic_id) else {
-            return;
+            return false;
         };
         let topic = topic.name.clone();
         let is_outdated = self
@@ -169,7 +199,7 @@ impl GroupStateMachine {
                 current.topic_id == committed.topic_id && current.commit_ms >= committed.commit_ms
             });
         if is_outdated || matches!(self.groups.get(group), Some(Group::Share(_))) {
-            return;
+            return false;
         }
 
         let creator = self.creator_or(group, &committed.owner);
@@ -179,5 +209,6 @@ impl GroupStateMachine {
             .push(committed.record(group, &creator, &topic, partition));
         self.pending.supersede(group, &topic, partition);
         self.offsets.set(group, &topic, partition, committed);
+        true
     }
 }

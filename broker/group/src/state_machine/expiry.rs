@@ -86,7 +86,10 @@ impl GroupStateMachine {
                     }
                 });
 
-        if no_offsets_left && is_empty {
+        // Offsets that return with their topic must age from the time the group became empty, as
+        // they would have without the deletion.
+        let awaits_topics = self.saves.deleted_topics(id).next().is_some();
+        if no_offsets_left && is_empty && !awaits_topics {
             effects.records.extend(group.tombstones(id));
             self.groups.remove(id);
         }

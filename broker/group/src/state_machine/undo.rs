@@ -194,9 +194,11 @@ impl GroupStateMachine {
         let is_new = |(partition, offset): &(i32, CommittedOffset)| {
             !latest.offsets.contains_key(&(offset.topic_id, *partition))
         };
+        let is_undeletion = |header: &SaveHeader| header.cause == SaveCause::TopicUndeleted;
         let continues = latest.header.principal == header.principal
             && latest.header.is_share_group == header.is_share_group
             && latest.header.cause != SaveCause::GroupDeleted
+            && is_undeletion(&latest.header) == is_undeletion(header)
             && header.saved_ms - latest.extended_ms <= MERGE_PERIOD_MS
             && offsets.iter().all(is_new);
         continues.then_some(id)

@@ -209,6 +209,26 @@ fn offsets_of_a_deleted_topic_end_only_on_evidence() {
 }
 
 #[test]
+fn empty_group_stays_as_long_as_its_deleted_topic() {
+    let mut coordinator = Coordinator::new();
+    coordinator.commit(1, OLD, 0, 10);
+
+    for (catalog, exists) in [
+        (catalog(2, &[], &[(OLD, 1)]), true),
+        (catalog(3, &[], &[]), false),
+    ] {
+        coordinator.follow(&catalog);
+        let Coordinator {
+            groups,
+            effects,
+            now,
+        } = &mut coordinator;
+        groups.expire(*now, effects);
+        assert_eq!(groups.contains(GROUP), exists);
+    }
+}
+
+#[test]
 fn transaction_that_ends_after_the_deletion_decides_the_offset() {
     for (is_commit, expected) in [(true, 20), (false, 10)] {
         let mut coordinator = Coordinator::new();

@@ -84,7 +84,7 @@ pub async fn undelete(options: UndeleteOptions, session: &Session) -> Result<()>
         session.preview(&Value::from_iter([row(topic)]));
         output::note(format!(
             "Stop the clients of {name} first. A running consumer overwrites its group's position \
-             in the deleted topic, and a running idempotent producer can fail."
+             in the deleted topic until `group undo`, and a running idempotent producer can fail."
         ));
         session.confirm(&format!(
             "delete the live topic {name} (ID {}), and put the deleted topic with ID {} in its place",
@@ -109,7 +109,22 @@ pub async fn undelete(options: UndeleteOptions, session: &Session) -> Result<()>
             uuid::to_text(id)
         ));
     }
+    note_offline_partitions(&kafka, name).await;
     Ok(())
+}
+
+/// Warns of partitions that went offline while the topic was deleted, which no health check shows.
+async fn note_offline_partitions(kafka: &Client, name: &str) {
+    let Ok(Some(topic)) = topic::find_if_exists(kafka, name).await else {
+        return;
+    };
+    let partitions = topic.partitions.iter();
+    let offline = partitions.filter(|partition| partition.leader.is_none());
+    if let count @ 1.. = offline.count() {
+        output::note(format!(
+            "{count} of the topic's partitions have no leader; see `millracectl cluster health`."
+        ));
+    }
 }
 
 /// Says why no deleted topic matches the name and the ID that the user gave.

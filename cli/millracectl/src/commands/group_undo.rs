@@ -64,6 +64,7 @@ pub async fn undo(options: UndoOptions, session: &Session) -> Result<()> {
         saves: Value::from_iter(saves.iter().map(save_row)),
         offsets: Value::from_iter(offsets),
     };
+    note_omitted_partitions(save);
     if options.dry_run {
         return session.print(&result);
     }
@@ -101,11 +102,28 @@ fn select<'a>(saves: &'a [OffsetSave], group: &str, id: Option<i64>) -> Result<&
     })
 }
 
+fn note_omitted_partitions(save: &OffsetSave) {
+    if save.omitted_partitions == 0 {
+        return;
+    }
+    let other_reason = if save.is_share_group {
+        ", or they had no leader when the save was made"
+    } else {
+        ""
+    };
+    output::note(format!(
+        "The undo leaves out {} of the save's partitions. Their topic is deleted{other_reason}. \
+         After `topic undelete`, repeat the undo with --save {}.",
+        save.omitted_partitions, save.id
+    ));
+}
+
 fn save_row(save: &OffsetSave) -> Value {
     let cause = match save.cause {
         SaveCause::Reset => "reset",
         SaveCause::OffsetsDeleted => "offsets deleted",
         SaveCause::GroupDeleted => "group deleted",
+        SaveCause::TopicUndeleted => "topic undeleted",
     };
     fields! {
         id: save.id,

@@ -40,6 +40,8 @@ pub enum SaveCause {
     Reset,
     OffsetsDeleted,
     GroupDeleted,
+    /// The save holds the offsets that came back with a topic while the group had members.
+    TopicUndeleted,
 }
 
 /// The offsets that one change of a group has replaced or deleted.
@@ -53,6 +55,9 @@ pub struct OffsetSave {
     pub is_share_group: bool,
     /// `None` where the group had no offset. Deleted and hidden topics are left out.
     pub offsets: BTreeMap<TopicPartition, Option<CommittedOffset>>,
+    /// The number of partitions that `offsets` lacks, because their topic is deleted but kept, or
+    /// because their leader did not report a share group's start offset.
+    pub omitted_partitions: u32,
 }
 
 impl Client {
@@ -140,6 +145,7 @@ fn offset_save(entry: &SaveEntry) -> OffsetSave {
     let cause = match entry.cause {
         1 => SaveCause::OffsetsDeleted,
         2 => SaveCause::GroupDeleted,
+        4 => SaveCause::TopicUndeleted,
         _ => SaveCause::Reset,
     };
     OffsetSave {
@@ -149,5 +155,6 @@ fn offset_save(entry: &SaveEntry) -> OffsetSave {
         saved_at_ms: entry.saved_at_ms,
         is_share_group: entry.is_share_group,
         offsets: offsets.collect(),
+        omitted_partitions: entry.omitted_partitions.unsigned_abs(),
     }
 }

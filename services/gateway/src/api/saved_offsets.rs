@@ -47,6 +47,9 @@ struct SaveDetails {
     is_share_group: bool,
     /// Topics that are deleted, or that the caller may not describe, are left out.
     offsets: Vec<SavedOffset>,
+    /// The number of partitions that `offsets` lacks, because their topic can be undeleted, or
+    /// because their leader did not report a share group's start offset.
+    omitted_partitions: u32,
 }
 
 #[derive(Serialize, JsonSchema)]
@@ -55,6 +58,7 @@ enum SavedBefore {
     Reset,
     OffsetsDeleted,
     GroupDeleted,
+    TopicUndeleted,
 }
 
 #[derive(Serialize, JsonSchema)]
@@ -77,8 +81,10 @@ impl From<OffsetSave> for SaveDetails {
                 SaveCause::Reset => SavedBefore::Reset,
                 SaveCause::OffsetsDeleted => SavedBefore::OffsetsDeleted,
                 SaveCause::GroupDeleted => SavedBefore::GroupDeleted,
+                SaveCause::TopicUndeleted => SavedBefore::TopicUndeleted,
             },
             offsets: offsets.collect(),
+            omitted_partitions: save.omitted_partitions,
             principal: save.principal,
             saved_at_ms: save.saved_at_ms,
             is_share_group: save.is_share_group,

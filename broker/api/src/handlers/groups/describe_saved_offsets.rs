@@ -3,7 +3,7 @@
 
 use crate::{Reply, RequestContext, text};
 use millrace_group::catalog::TopicCatalog;
-use millrace_group::saves::Save;
+use millrace_group::saves::{NO_OFFSET, Save};
 use millrace_metadata::acls::{Operation, ResourceType};
 use millrace_wire::ErrorCode;
 use millrace_wire::messages::describe_saved_offsets_response::{OffsetSave, SavedPartitionOffset};
@@ -46,20 +46,28 @@ async fn describe(ctx: &RequestContext, group: &str) -> Result<Vec<OffsetSave>, 
 
 /// Leaves out the topics that are deleted, or that the caller may not see.
 fn describe_save(ctx: &RequestContext, catalog: &TopicCatalog, id: i64, save: &Save) -> OffsetSave {
-    let offsets = save
-        .offsets
-        .iter()
-        .filter_map(|((topic, partition), saved)| {
-            let name = &catalog.topic_by_id(topic)?.name;
+    let mut offsets = Vec::new();
+    let mut omitted_partitions = 0;
+    for ((topic, partition), saved) in &save.offsets {
+        // The user must learn that going back to this save leaves these partitions as they are.
+        let had_no_leader = save.header.is_share_group && saved.offset == NO_OFFSET;
+        if had_no_leader || catalog.deletion_version(topic).is_some() {
+            omitted_partitions += 1;
+            continue;
+        }
+
+        if let Some(topic) = catalog.topic_by_id(topic)
+            && ctx.may(Operation::Describe, ResourceType::Topic, &topic.name)
+        {
             let entry = SavedPartitionOffset::default()
-                .with_topic(text(name.to_string()))
+                .with_topic(text(topic.name.to_string()))
                 .with_partition(*partition)
                 .with_offset(saved.offset)
                 .with_leader_epoch(saved.leader_epoch)
                 .with_metadata(saved.metadata.clone());
-            ctx.may(Operation::Describe, ResourceType::Topic, name)
-                .then_some(entry)
-        });
+            offsets.push(entry);
+        }
+    }
 
     // A cluster without access control stores no owners.
     let header = &save.header;
@@ -74,5 +82,6 @@ fn describe_save(ctx: &RequestContext, catalog: &TopicCatalog, id: i64, save: &S
         .with_principal(text(principal.to_owned()))
         .with_saved_at_ms(header.saved_ms)
         .with_is_share_group(header.is_share_group)
-        .with_offsets(offsets.collect())
+        .with_omitted_partitions(omitted_partitions)
+        .with_offsets(offsets)
 }

@@ -31,6 +31,10 @@ export function RestoreDialog({ name, save }: { name: string; save: SaveDetails 
   // The cache keeps the last state of a group that has been deleted.
   const group = hasStatus(error, 404) ? undefined : data;
   const hasMembers = Boolean(group?.members.length);
+  const moment =
+    save.cause === "topic_undeleted"
+      ? "when the topic was undeleted"
+      : `before the change by ${save.principal}`;
 
   async function restore() {
     await request("POST", savesUrl(name) + path`/${save.id}/restore`);
@@ -49,9 +53,15 @@ export function RestoreDialog({ name, save }: { name: string; save: SaveDetails 
       {hasMembers && (
         <Notice tone="warn">Stop the group's consumers before you restore its offsets.</Notice>
       )}
+      {save.omitted_partitions > 0 && (
+        <Notice tone="warn">
+          The restore leaves out {plural(save.omitted_partitions, "partition")} of a deleted topic
+          {save.is_share_group && ", or without a leader at the time of the save"}. After undeleting
+          a topic, restore this save again.
+        </Notice>
+      )}
       <p>
-        The group goes back to the offsets that it had before the change by {save.principal} at{" "}
-        {dateTime(save.saved_at_ms)}.
+        The group goes back to the offsets that it had {moment} at {dateTime(save.saved_at_ms)}.
         {save.is_share_group && " Records from those offsets on are delivered, even accepted ones."}
       </p>
       <OffsetChangeTable changes={plannedOffsets(save, group?.offsets ?? [])} />

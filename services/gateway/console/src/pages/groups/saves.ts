@@ -8,6 +8,7 @@ export const CAUSES: Record<SavedBefore, string> = {
   reset: "Offsets reset",
   offsets_deleted: "Offsets deleted",
   group_deleted: "Group deleted",
+  topic_undeleted: "Topic undeleted",
 };
 
 /** An offset that is about to change. A null `target` removes it. */
