@@ -1,6 +1,6 @@
 """Clients get away from a sick broker, and leadership returns after the repair."""
 
-from contextlib import closing
+from contextlib import closing, suppress
 
 import pytest
 from confluent_kafka import Consumer
@@ -43,7 +43,7 @@ from .observe import (
     wait_until_others_lead,
 )
 
-LEADER_NOT_AVAILABLE = 5
+LEADER_NOT_AVAILABLE, REQUEST_TIMED_OUT = 5, 7
 
 pytestmark = [*MARKS, MAY_DEMOTE_ITSELF]
 each_role = pytest.mark.parametrize(
@@ -191,6 +191,25 @@ def test_new_librdkafka_consumers_get_away_from_stale_metadata(start_cluster, en
             return all(consumer.assignment() for consumer in consumers)
 
         wait_until("all consumers have their partition", have_joined, ESCAPE_TIMEOUT_S)
+
+
+def test_broker_that_is_behind_does_not_report_a_topic_as_deleted(start_cluster):
+    cluster = HUNG_DISK.start_cluster(start_cluster)
+    sick = pick_broker(cluster)
+
+    with HUNG_DISK.inject(cluster, sick):
+        # Without a replica on the sick broker, this returns before that broker turns clients away.
+        healthy = peers(cluster, sick)
+        assignment = {"PartitionIndex": 0, "BrokerIds": [healthy[0].id]}
+        topic = {"Name": "t", "NumPartitions": -1, "ReplicationFactor": -1}
+        body = {"Topics": [topic | {"Assignments": [assignment]}], "timeoutMs": 30_000}
+        WireClient(healthy[0].address, 40).send(healthy[0].address, "CreateTopics", 5, body)
+
+        # On a slow machine, the broker is already stale, and closes the connection.
+        with suppress(OSError):
+            body = {"TopicNames": ["t"], "TimeoutMs": 2_500}
+            response = WireClient(sick.address, 40).send(sick.address, "DeleteTopics", 4, body)
+            assert response["Responses"][0]["ErrorCode"] == REQUEST_TIMED_OUT
 
 
 def create_topic_through(node, name):

@@ -39,12 +39,9 @@ impl RequestContext {
         command.await
     }
 
-    /// Updates this broker's copy of the active controller's settings, which is outdated after the
-    /// controller has restarted or changed. Fails unless a controller responds before `deadline`.
-    pub(crate) async fn refresh_controller_settings(
-        &self,
-        deadline: Instant,
-    ) -> Result<(), ApiError> {
+    /// Fails unless the read barrier passes before `deadline`. That also updates this broker's copy
+    /// of the active controller's settings, which is outdated after a restart or a change of it.
+    pub(crate) async fn require_metadata_barrier(&self, deadline: Instant) -> Result<(), ApiError> {
         Ok(timeout_at(deadline, self.read_barrier()).await??)
     }
 

@@ -51,7 +51,7 @@ pub async fn handle(
                 || ctx.may(Operation::Create, ResourceType::Topic, &topic.name))
             && ctx.broker.metadata.image().topic(&topic.name).is_none()
     });
-    if needs_defaults && let Err(error) = ctx.refresh_controller_settings(deadline).await {
+    if needs_defaults && let Err(error) = ctx.require_metadata_barrier(deadline).await {
         return reject_all(&request, &error);
     }
     let controller = ctx.broker.metadata.controller_settings();

@@ -35,7 +35,7 @@ impl RequestContext {
     /// explicitly takes precedence over the active controller's.
     pub(super) async fn auto_created_size(&self) -> Result<TopicSize, ApiError> {
         let deadline = Instant::now() + REPLICA_WAIT_TIMEOUT;
-        self.refresh_controller_settings(deadline).await?;
+        self.require_metadata_barrier(deadline).await?;
         let controller = self.broker.metadata.controller_settings();
         let config = self.broker.config();
 

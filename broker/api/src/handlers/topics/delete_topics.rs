@@ -43,7 +43,14 @@ pub async fn handle(
         return Reply::Response(response);
     }
 
+    // Clients take an unknown topic for a deleted one, but this broker may only be behind.
+    let is_absence_certain =
+        knows_all(ctx, &requested) || ctx.require_metadata_barrier(deadline).await.is_ok();
     let (found, mut rejected) = resolve_topics(ctx, requested);
+    if !is_absence_certain {
+        rejected.iter_mut().for_each(report_absence_as_timeout);
+    }
+
     let deletions = found.into_iter().map(|(id, name)| async move {
         let deleted = delete(ctx, id, deadline).await;
         if deleted.is_ok() {
@@ -55,6 +62,25 @@ pub async fn handle(
     response.responses.append(&mut rejected);
     ctx.broker.await_replicas_until(deadline).await;
     Reply::Response(response)
+}
+
+fn knows_all(ctx: &RequestContext, topics: &[DeleteTopicState]) -> bool {
+    let image = ctx.broker.metadata.image();
+    topics.iter().all(|topic| match &topic.name {
+        Some(name) => image.topic(name).is_some(),
+        None => image.topic_by_id(&topic.topic_id).is_some(),
+    })
+}
+
+fn report_absence_as_timeout(rejected: &mut DeletableTopicResult) {
+    let absent = [
+        ErrorCode::UnknownTopicOrPartition,
+        ErrorCode::UnknownTopicId,
+    ];
+    if absent.map(code).contains(&rejected.error_code) {
+        let topic = topic_state(rejected.name.take(), rejected.topic_id);
+        *rejected = result(topic, Err(ErrorCode::RequestTimedOut.into()));
+    }
 }
 
 /// Kafka reads only the controller's setting. Here, a broker that is configured to refuse deletions
