@@ -112,7 +112,12 @@ impl DiskSpace {
     /// which consumers cannot read, and those that end transactions.
     pub fn has_space_for_essential_records(&self) -> bool {
         let since = self.written_with_reserve_intact.load(Ordering::Relaxed);
-        let allowed = self.options.log.segment_bytes / ESSENTIAL_RECORDS_DIVISOR;
+
+        // The last append of producers' records may exceed their allowance by any amount.
+        let admitted = self.admitted_tail_bytes.load(Ordering::Relaxed);
+        let excess = admitted.saturating_sub(self.tail_allowance());
+
+        let allowed = self.options.log.segment_bytes / ESSENTIAL_RECORDS_DIVISOR + excess;
         self.is_reserve_intact() || self.counters.log_bytes().saturating_sub(since) < allowed
     }
 
@@ -132,9 +137,12 @@ impl DiskSpace {
                 && self.charge(&self.admitted_tail_bytes, bytes))
     }
 
-    /// Adds `bytes` to `admitted`, and returns whether that was still below its limit.
+    /// Adds `bytes` to `admitted` if that is still below its limit, and returns whether it was.
     fn charge(&self, admitted: &AtomicU64, bytes: u64) -> bool {
-        admitted.fetch_add(bytes, Ordering::Relaxed) < self.tail_allowance()
+        let add = |before: u64| (before < self.tail_allowance()).then_some(before + bytes);
+        admitted
+            .try_update(Ordering::Relaxed, Ordering::Relaxed, add)
+            .is_ok()
     }
 
     fn tail_allowance(&self) -> u64 {

@@ -7,6 +7,7 @@ mod crash;
 mod damage;
 mod early_drop;
 mod erase;
+mod full_disk;
 mod harness;
 mod indexed;
 mod invariants;
