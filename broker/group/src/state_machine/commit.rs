@@ -39,6 +39,10 @@ pub struct CommitPartition {
 /// The first OffsetCommit version that reports a missing group as `GROUP_ID_NOT_FOUND`.
 const MIN_VERSION_WITH_GROUP_NOT_FOUND: i16 = 9;
 
+/// A commit that lies further in the future was made with a wrong clock. Later commits do not follow
+/// it, because their offsets would not expire.
+const MAX_CLOCK_SKEW_MS: i64 = 300_000;
+
 impl GroupStateMachine {
     /// Commits offsets and returns one result per partition, in request order. Returns an error if
     /// the group rejects the whole request.
@@ -134,6 +138,7 @@ impl GroupStateMachine {
                 results.push(rejection);
                 continue;
             }
+            let commit_ms = self.commit_time(now, &id, &entry);
             let metadata = entry.metadata.unwrap_or_default();
             if metadata.len() > self.settings.max_offset_metadata_bytes {
                 results.push(Some(ErrorCode::OffsetMetadataTooLarge));
@@ -144,7 +149,7 @@ impl GroupStateMachine {
                 offset: entry.offset,
                 leader_epoch: entry.leader_epoch,
                 metadata,
-                commit_ms: now.wall_ms,
+                commit_ms,
                 expire_ms,
                 topic_id: entry.topic_id,
                 owner: commit.owner.clone(),
@@ -180,6 +185,17 @@ impl GroupStateMachine {
             results.push(None);
         }
         Ok(results)
+    }
+
+    /// Returns a time after that of the partition's previous commit, which a coordinator with a faster
+    /// clock may have written. The time orders the offsets that meet after an undeletion.
+    fn commit_time(&self, now: Now, group: &str, entry: &CommitPartition) -> i64 {
+        let previous = self.offsets.get(group, &entry.topic, entry.partition);
+        let not_earlier = now.wall_ms..now.wall_ms.saturating_add(MAX_CLOCK_SKEW_MS);
+        match previous {
+            Some(previous) if not_earlier.contains(&previous.commit_ms) => previous.commit_ms + 1,
+            _ => now.wall_ms,
+        }
     }
 
     /// Returns the connection to remember for a commit. Repeating another client's offset saves

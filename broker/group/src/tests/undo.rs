@@ -234,7 +234,8 @@ fn transaction_that_ends_after_the_deletion_decides_the_offset() {
         let mut coordinator = Coordinator::new();
         coordinator.commit(1, OLD, 0, 10);
         let Coordinator { groups, now, .. } = &mut coordinator;
-        now.wall_ms += 1;
+        // The transaction's offset reaches a coordinator whose clock is behind.
+        now.wall_ms -= 1_500;
         let params = params(0, OLD, 0, 20);
         groups
             .commit_in_transaction(*now, &mut Effects::default(), GROUP, params, PRODUCER_ID)
