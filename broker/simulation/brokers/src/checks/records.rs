@@ -89,6 +89,16 @@ async fn read_partition(
 
     for log in &mut logs {
         log.read(world, client, start..end).await?;
+
+        // A read that spans a purge can get a value and miss its tombstone, as a slow consumer can.
+        if &*partition.topic == COMPACTED_TOPIC {
+            let mut repeated = new_log(log.broker, log.isolation);
+            repeated.read(world, client, start..end).await?;
+            if !repeated.records.keys().eq(log.records.keys()) {
+                let reason = format!("broker {} removed records during the read", log.broker);
+                return Err(Error::Invalid(reason));
+            }
+        }
     }
     Ok(logs)
 }

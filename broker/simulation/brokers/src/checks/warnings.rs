@@ -79,6 +79,8 @@ const BROKER_SLOW: &[&str] = &[
     "log directory is not responding",
     // A replica was deleted while the read of its records for sealing hung.
     "was released",
+    // A stalled directory puts off the creation of a joining replica, which is then retried.
+    "timed out waiting for pending log writes",
     "broker is sick",
     "broker has demoted itself",
 ];
