@@ -1,5 +1,7 @@
 //! Tests of what a follower still takes on a full disk.
 
+#![allow(clippy::unwrap_used)]
+
 use super::harness::options;
 use crate::column_families::fake::FakeColumnFamilies;
 use crate::disk::FakeDisk;
