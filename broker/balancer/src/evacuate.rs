@@ -21,8 +21,8 @@ pub fn run(
             );
         }
     }
-    // Large replicas go first, while there is still a choice of brokers with enough space. Those
-    // of kept topics go last.
+    // Place the replicas of live topics before those of deleted ones, and large replicas first,
+    // while there is still a choice of brokers with enough space.
     replicas.sort_by_key(|(at, ..)| {
         let partition = &model.partitions[*at];
         (

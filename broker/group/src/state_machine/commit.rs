@@ -39,8 +39,8 @@ pub struct CommitPartition {
 /// The first OffsetCommit version that reports a missing group as `GROUP_ID_NOT_FOUND`.
 const MIN_VERSION_WITH_GROUP_NOT_FOUND: i16 = 9;
 
-/// A commit that lies further in the future was made with a wrong clock. Later commits do not follow
-/// it, because their offsets would not expire.
+/// The largest difference between coordinators' clocks for which commit times are kept in order.
+/// A time further ahead comes from a wrong clock, and continuing from it would delay expiry.
 const MAX_CLOCK_SKEW_MS: i64 = 300_000;
 
 impl GroupStateMachine {
@@ -187,8 +187,9 @@ impl GroupStateMachine {
         Ok(results)
     }
 
-    /// Returns a time after that of the partition's previous commit, which a coordinator with a faster
-    /// clock may have written. The time orders the offsets that meet after an undeletion.
+    /// Returns the timestamp for a new commit. It is later than the partition's previous one, even
+    /// if an earlier coordinator's clock was ahead, because an undeletion compares these timestamps
+    /// to find the latest offset.
     fn commit_time(&self, now: Now, group: &str, entry: &CommitPartition) -> i64 {
         let previous = self.offsets.get(group, &entry.topic, entry.partition);
         let not_earlier = now.wall_ms..now.wall_ms.saturating_add(MAX_CLOCK_SKEW_MS);

@@ -155,8 +155,9 @@ impl GroupStateMachine {
         effects.records.push(record);
     }
 
-    /// Commits a group's offsets in undeleted topics. A member that has kept running may overwrite
-    /// them with its position in a namesake, so a group with members also gets a save of them.
+    /// Restores a group's offsets for undeleted topics, and saves a copy for `group undo` if the
+    /// group has members. A running consumer could otherwise overwrite them for good, with its
+    /// position in a newer topic that had the same name.
     fn bring_back_and_save(
         &mut self,
         now: Now,

@@ -86,8 +86,8 @@ impl GroupStateMachine {
                     }
                 });
 
-        // Offsets that return with their topic must age from the time the group became empty, as
-        // they would have without the deletion.
+        // Keep an empty group while one of its topics can be undeleted. A group that is created
+        // again would measure retention from each commit, so the restored offsets could expire.
         let awaits_topics = self.saves.deleted_topics(id).next().is_some();
         if no_offsets_left && is_empty && !awaits_topics {
             effects.records.extend(group.tombstones(id));

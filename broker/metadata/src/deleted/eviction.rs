@@ -182,9 +182,9 @@ impl Candidate {
 
 /// Sorts one principal's topics, the least valuable first.
 ///
-/// A topic that was deleted a moment ago has no size yet. Most of those belong to tests, and must not
-/// push out large topics. The one that has existed longest is the likeliest to be large, so only the
-/// largest measured topic outranks it.
+/// Topics are sorted by size, with two exceptions at the end. The last is the largest topic with a
+/// known size. Before it comes the oldest topic whose brokers have not reported a size yet: unlike
+/// the short-lived topics of a test pipeline, it is likely to be large.
 fn sort_by_value(candidates: &mut [Candidate]) {
     let largest_measured = candidates
         .iter()

@@ -149,8 +149,9 @@ impl BrokerSelector {
         addresses
     }
 
-    /// Returns whether the search for a broker that does not drop requests has led back to one that
-    /// does. Call this before [`Self::record_connected`].
+    /// Returns whether the client, after losing a connection, has reconnected to a broker that has
+    /// recently closed one during a request. Such brokers are tried last, so probably no other one
+    /// is reachable. Call this before [`Self::record_connected`].
     pub fn is_last_resort(&self, address: &Address) -> bool {
         let has_dropped_earlier = |streak: &FailureStreak| streak.dropped_by.contains(address);
         self.has_dropped_request && self.streak.as_ref().is_some_and(has_dropped_earlier)
