@@ -37,7 +37,8 @@ def test_password_is_changed_and_user_is_deleted(console, open_console, gateway,
     console.open("/users")
     console.change("Create user", "Create", {"Name": name, "Password": "first password"})
     console.change(f"Change the password of {name}", "Save", {"Password": password(name)})
-    open_console(gateway, name)
+    # An open page would keep polling, and its requests would fail once the user is deleted.
+    open_console(gateway, name).page.goto("about:blank")
     console.attempt("Create user", "Create", {"Name": name, "Password": "another"})
     console.expect_error("already exists")
     console.button("Cancel").click()
