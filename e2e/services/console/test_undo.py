@@ -179,6 +179,24 @@ def test_deleted_group_comes_back_from_its_message_and_by_name(console, cluster,
     expect(console.tile("Total lag")).to_have_text("6")
 
 
+def test_restore_says_that_it_leaves_out_a_deleted_topic(console, cluster, admin, group, topic):
+    other_topic = f"{topic}-other"
+    create_topic(cluster, other_topic)
+    write_numbers(cluster, other_topic, range(10))
+    commit(cluster, group, other_topic, 2)
+    admin.delete_consumer_groups([group])[group].result(TIMEOUT_S)
+    admin.delete_topics([other_topic])[other_topic].result(TIMEOUT_S)
+
+    console.open(f"/groups/{group}?tab=saved+offsets")
+    console.button("Restore").first.click()
+    expect(console.dialog).to_contain_text("The restore leaves out 1 partition of a deleted topic")
+    console.inspect("partial-restore-dialog")
+
+    console.button("Restore", console.dialog).click()
+    console.wait_until_closed()
+    assert committed(cluster, group, topic) == 4
+
+
 def test_reset_of_a_share_group_is_undone(console, cluster, topic, tmp_path):
     write_numbers(cluster, topic, range(10))
     release_odd_offsets(tmp_path, cluster, topic, topic, 10)

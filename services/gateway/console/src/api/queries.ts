@@ -7,7 +7,9 @@ import {
   QueryCache,
   QueryClient,
   useQuery,
+  type UseQueryResult,
 } from "@tanstack/react-query";
+import { useState } from "react";
 import { hasStatus, request } from "./http";
 
 export const SESSION_URL = "/api/session";
@@ -43,6 +45,18 @@ export function useApi<T>(url: string | null, { keepsPreviousData = false } = {}
     // Each denied request adds a line to the brokers' audit log.
     refetchInterval: ({ state }) => (hasStatus(state.error, 403) ? false : REFRESH_INTERVAL_MS),
   });
+}
+
+/**
+ * Returns whether the latest response to a query was a 404. A query without data forgets its error
+ * during each reload, which would close any dialog in the part of the page that needs the answer.
+ */
+export function useIsMissing(query: UseQueryResult<unknown>) {
+  const [wasMissing, setWasMissing] = useState(false);
+  const isReloading = query.isPending && query.errorUpdateCount > 0;
+  const isMissing = isReloading ? wasMissing : hasStatus(query.error, 404);
+  if (isMissing !== wasMissing) setWasMissing(isMissing);
+  return isMissing;
 }
 
 export function refreshAfterChange() {

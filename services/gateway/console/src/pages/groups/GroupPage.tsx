@@ -1,8 +1,8 @@
 import { History, Trash2 } from "lucide-react";
 import { Link } from "react-router";
 import type { GroupDetails, LagHistory } from "../../api/generated";
-import { hasStatus, path } from "../../api/http";
-import { useApi } from "../../api/queries";
+import { path } from "../../api/http";
+import { useApi, useIsMissing } from "../../api/queries";
 import { ChangeButton } from "../../components/ChangeButton";
 import { Chart } from "../../components/Chart";
 import { Tile, Tiles } from "../../components/indicators";
@@ -27,7 +27,7 @@ export function GroupPage() {
   const name = useSegment(1);
   const url = path`/api/groups/${name}`;
   const group = useApi<GroupDetails>(url);
-  const isMissing = hasStatus(group.error, 404);
+  const isMissing = useIsMissing(group);
   const actions = group.data && !isMissing && <Actions url={url} group={group.data} />;
   return (
     <Page title={name} parent={{ to: "/groups", label: "Consumer groups" }} actions={actions}>

@@ -1,8 +1,8 @@
 import { Send, Trash2 } from "lucide-react";
 import { useState } from "react";
 import type { TopicDetails } from "../../api/generated";
-import { hasStatus, path } from "../../api/http";
-import { useApi } from "../../api/queries";
+import { path } from "../../api/http";
+import { useApi, useIsMissing } from "../../api/queries";
 import { protectionOf } from "../../api/registry";
 import { useClusterUrl } from "../../api/session";
 import { ChangeButton } from "../../components/ChangeButton";
@@ -31,7 +31,7 @@ export function TopicPage() {
   const [produced, setProduced] = useState(0);
   const protection = topic.data && protectionOf(topic.data);
   const readOnly = protection || (topic.data && readOnlyReason(topic.data));
-  const isMissing = hasStatus(topic.error, 404);
+  const isMissing = useIsMissing(topic);
   const actions = topic.data && !isMissing && (
     <>
       <ChangeButton kind="danger" icon={Trash2} label="Delete topic" disabledReason={protection}>
