@@ -98,8 +98,10 @@ def create_topic_led_by(cluster, node, topic, config=None):
     admin = WireAdmin(cluster)
 
     def is_leader():
-        admin.elect_preferred()
-        return admin.partitions([topic])[topic, 0].leader == node.id
+        # Apache Kafka's brokers may not know the new topic yet.
+        with suppress(OSError):
+            admin.elect_preferred()
+            return admin.partitions([topic])[topic, 0].leader == node.id
 
     wait_until(f"broker {node.id} leads {topic}", is_leader, interval_s=0.25)
 
