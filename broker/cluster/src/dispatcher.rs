@@ -332,7 +332,12 @@ async fn route_request(
         }
 
         // The types of these requests belong to higher crates.
-        kinds::RECOVERY | kinds::TRANSACTION | kinds::SHARE_STATE | kinds::DEAD_LETTERS => {
+        kinds::RECOVERY
+        | kinds::TRANSACTION
+        | kinds::SHARE_STATE
+        | kinds::DEAD_LETTERS
+        | kinds::RESTORE_POINT_STEP
+        | kinds::RESTORE_POINTS => {
             responder.send(cluster.services.handle(from, kind, body).await);
         }
         _ => tracing::debug!(from, kind, "ignoring a request of unknown kind"),

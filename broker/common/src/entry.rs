@@ -25,15 +25,18 @@ pub enum EntryKind {
     Restore,
     /// `data` holds a change to the state of one share group. Occupies no offsets.
     Share,
-    /// `data` holds one or more batches of a mirror's source, at the source's offsets. The entry
-    /// starts at the end of the log and ends with its last batch, but there may be gaps before and
-    /// between the batches.
+    /// `data` holds one or more batches of a mirror's source or of a restore point, at their
+    /// original offsets. The entry starts at the end of the log and ends with its last batch, but
+    /// there may be gaps before and between the batches.
     Mirrored(MirrorProgress),
     /// `data` holds the partition's new mirror state. Occupies no offsets.
     MirrorState,
     /// Makes a mirror writable from the leader epoch `first_epoch` on. `data` holds an abort marker
     /// for each open transaction.
     Promote { first_epoch: i32, time_ms: i64 },
+    /// Ends the restore of a partition from a restore point, and discards the state of its
+    /// producers. `data` holds an abort marker for each open transaction.
+    EndRestore,
 }
 
 /// The part of a mirror's state that changes together with its records.
@@ -94,7 +97,7 @@ impl EntryHeader {
     pub fn has_records(&self) -> bool {
         match self.kind {
             EntryKind::Batches | EntryKind::Mirrored(_) => true,
-            EntryKind::Promote { .. } => self.offset_count > 0,
+            EntryKind::Promote { .. } | EntryKind::EndRestore => self.offset_count > 0,
             EntryKind::LogStart
             | EntryKind::DeleteRecords
             | EntryKind::LocalStart
@@ -145,6 +148,7 @@ impl EntryHeader {
             EntryKind::MirrorState => 8,
             EntryKind::Promote { .. } => 9,
             EntryKind::DeleteRecords => 10,
+            EntryKind::EndRestore => 11,
         });
         if let EntryKind::Mirrored(progress) = self.kind {
             varint::put(&mut out, varint::zigzag(progress.source_epoch.into()));
@@ -195,6 +199,7 @@ impl EntryHeader {
                 time_ms: rest.try_get_i64().map_err(|_| malformed)?,
             },
             10 => EntryKind::DeleteRecords,
+            11 => EntryKind::EndRestore,
             kind => return Err(HeaderError::Kind(*kind)),
         };
 
@@ -304,7 +309,7 @@ mod tests {
         }
 
         #[test]
-        fn malformed_header_is_rejected(header: (i64, u32, i64), cut in 1usize..4, extra: u8, kind in 11u8..) {
+        fn malformed_header_is_rejected(header: (i64, u32, i64), cut in 1usize..4, extra: u8, kind in 12u8..) {
             let (base, offsets, max_timestamp_ms) = header;
             let header = EntryHeader { kind: EntryKind::Batches, base_offset: Offset(base), offset_count: offsets.into(), max_timestamp_ms, append_time_ms: None };
             let bytes = header.encode();

@@ -43,7 +43,22 @@ pub enum InjectedBug {
     UncheckedRemoval,
     /// A reassignment that cannot proceed does not report what it waits for.
     UnreportedBlocker,
+    /// Commits are decided while a restore point takes the partitions' ends.
+    CommitsDuringBackup,
+    /// A restore point does not wait for the markers of the commits before it.
+    MarkersDuringBackup,
+    /// A restore point takes the partitions' ends before the groups' offsets.
+    EndsBeforeOffsets,
+    /// A restore point ends each partition at its last stable offset.
+    BackupToLastStable,
+    /// DeleteRecords removes records that a restore point has yet to upload.
+    TrimBeforeBackup,
+    /// Compaction removes records that a restore point has yet to upload.
+    CompactionBeforeBackup,
 }
+
+/// Whether a protocol should stall at random between its steps, so that rare orders get common.
+pub const HAS_STALLS: bool = cfg!(feature = "fault-injection");
 
 #[cfg(not(feature = "fault-injection"))]
 pub const fn is_active(_: InjectedBug) -> bool {
@@ -66,7 +81,7 @@ mod enabled {
     use std::sync::OnceLock;
     use std::time::{Duration, Instant};
 
-    const ALL: [InjectedBug; 15] = [
+    const ALL: [InjectedBug; 21] = [
         InjectedBug::AckBeforeSync,
         InjectedBug::ReadAboveCommit,
         InjectedBug::EmptyVoter,
@@ -82,6 +97,12 @@ mod enabled {
         InjectedBug::PrematureDeletion,
         InjectedBug::UncheckedRemoval,
         InjectedBug::UnreportedBlocker,
+        InjectedBug::CommitsDuringBackup,
+        InjectedBug::MarkersDuringBackup,
+        InjectedBug::EndsBeforeOffsets,
+        InjectedBug::BackupToLastStable,
+        InjectedBug::TrimBeforeBackup,
+        InjectedBug::CompactionBeforeBackup,
     ];
 
     const SYNC_INTERVAL: Duration = Duration::from_secs(1);

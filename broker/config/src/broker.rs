@@ -254,6 +254,9 @@ broker_config! {
     remote_storage_delete_delay_ms: u64 = "millrace.remote.storage.delete.delay.ms";
     remote_storage_backup_interval_ms: u64 = "millrace.remote.storage.backup.interval.ms";
     remote_storage_backup_topics: Vec<String> = "millrace.remote.storage.backup.topics";
+    remote_storage_backup_window_ms: u64 = "millrace.remote.storage.backup.window.ms";
+    remote_storage_schema_topics: Vec<String> = "millrace.remote.storage.schema.topics";
+    remote_storage_restore_at: Option<String> = "millrace.remote.storage.restore.at";
     remote_storage_restore_cluster: Option<String> = "millrace.remote.storage.restore.cluster";
     remote_storage_restore_url: Option<String> = "millrace.remote.storage.restore.url";
     remote_storage_restore_take_over: bool = "millrace.remote.storage.restore.take.over";
@@ -397,11 +400,14 @@ impl BrokerConfig {
     /// Returns how long a deleted topic is kept. That time counts toward a deadline for erasure that
     /// the user has chosen, whose second third passes before the erasure begins.
     pub fn kept_topic_lifetime_ms(&self) -> i64 {
-        if self.is_explicit("millrace.erase.delay.ms") {
-            self.deleted_topic_retention_ms.min(self.erase_delay_ms / 3)
-        } else {
-            self.deleted_topic_retention_ms
-        }
+        let step_ms = self.explicit_erase_step_ms().unwrap_or(i64::MAX);
+        self.deleted_topic_retention_ms.min(step_ms)
+    }
+
+    /// Returns a third of the deadline for erasure, if the user has chosen one.
+    pub fn explicit_erase_step_ms(&self) -> Option<i64> {
+        let is_chosen = self.is_explicit("millrace.erase.delay.ms");
+        is_chosen.then_some(self.erase_delay_ms / 3)
     }
 
     /// Returns the configuration of a topic without overrides.

@@ -1,7 +1,9 @@
 //! The settings of tiered storage (KIP-405, KIP-950), and the rules that relate them to each other.
 
+use super::broker::BrokerConfig;
 use super::derived::SettingsReader;
 use super::topic::{TopicConfig, TopicConfigError};
+use millrace_settings::topic_rules::matches_wildcards;
 
 /// The value of `local.retention.*` that selects the corresponding `retention.*`.
 const SAME_AS_TOTAL: i64 = -2;
@@ -13,7 +15,9 @@ const SYSTEM_ENABLE: &str = "remote.log.storage.system.enable";
 const URL: &str = "millrace.remote.storage.url";
 const ENDPOINT: &str = "millrace.remote.storage.endpoint";
 const REGION: &str = "millrace.remote.storage.region";
+const BACKUP_TOPICS: &str = "millrace.remote.storage.backup.topics";
 const RESTORE_CLUSTER: &str = "millrace.remote.storage.restore.cluster";
+const RESTORE_AT: &str = "millrace.remote.storage.restore.at";
 const RESTORE_URL: &str = "millrace.remote.storage.restore.url";
 const RESTORE_TAKE_OVER: &str = "millrace.remote.storage.restore.take.over";
 
@@ -60,6 +64,26 @@ impl Tiering {
             copy_lag_ms,
             copy_lag_bytes: copy_lag_bytes.map(i64::unsigned_abs),
         }
+    }
+
+    /// Returns true if the settings keep new records out of the bucket, for now or for some time.
+    pub fn withholds_uploads(&self) -> bool {
+        let has_lag = self.copy_lag_ms.is_some() || self.copy_lag_bytes.is_some();
+        let is_lag_reached = self.copy_lag_ms == Some(0) || self.copy_lag_bytes == Some(0);
+        self.is_paused || (has_lag && !is_lag_reached)
+    }
+}
+
+impl BrokerConfig {
+    /// Returns true if `millrace.remote.storage.backup.topics` matches the topic's name.
+    pub fn lists_for_backup(&self, topic: &str) -> bool {
+        let mut patterns = self.remote_storage_backup_topics.iter();
+        patterns.any(|pattern| matches_wildcards(pattern, topic))
+    }
+
+    pub fn is_schema_topic(&self, topic: &str) -> bool {
+        let mut names = self.remote_storage_schema_topics.iter();
+        names.any(|name| name == topic)
     }
 }
 
@@ -151,7 +175,9 @@ pub(super) fn check_broker(reader: &mut SettingsReader<'_>) {
         (URL, SYSTEM_ENABLE),
         (ENDPOINT, URL),
         (REGION, URL),
+        (BACKUP_TOPICS, URL),
         (RESTORE_CLUSTER, URL),
+        (RESTORE_AT, RESTORE_CLUSTER),
         (RESTORE_URL, RESTORE_CLUSTER),
         (RESTORE_TAKE_OVER, RESTORE_CLUSTER),
     ];

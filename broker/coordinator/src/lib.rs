@@ -15,6 +15,7 @@ mod group_transactions;
 mod groups;
 mod log;
 mod machine;
+mod offsets_snapshot;
 mod peers;
 mod release;
 mod replication;
@@ -28,9 +29,11 @@ mod transactions;
 pub use groups::{GroupCoordinators, OFFSETS_TOPIC};
 pub use log::{Error as LoadError, load_with};
 pub use machine::CoordinatorMachine;
+pub use offsets_snapshot::OffsetsSnapshot;
 pub use release::{PrincipalReport, ReleaseMode};
 pub use share::ShareLag;
 pub use time_lag::{PartitionTimeLag, TimeLags, TopicTimeLag};
 pub use transactions::{
-    TRANSACTION_STATE_TOPIC, TransactionCoordinators, TransactionalWrite, observe_metadata,
+    CommitPause, TRANSACTION_STATE_TOPIC, TransactionCoordinators, TransactionalWrite,
+    UnmarkedCommit, observe_metadata,
 };

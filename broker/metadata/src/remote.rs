@@ -7,6 +7,7 @@ use crate::change::ChangeKind;
 use crate::image::decode_uuid;
 use crate::{MetadataFault, MetadataImage, MetadataRejection, Topic};
 use millrace_common::ports::{Index, Term};
+use millrace_tiered::PartitionBackup;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -54,6 +55,10 @@ pub struct DeletedRemoteTopic {
     /// A user has purged the topic, so the objects are deleted without the delay.
     #[prost(bool, tag = "8")]
     pub is_purged: bool,
+    /// The last version of the metadata in which the topic was live. A restore point from then or
+    /// earlier may need the objects.
+    #[prost(uint64, tag = "9")]
+    pub last_live_version: u64,
 }
 
 /// The restore of a whole cluster into this one.
@@ -68,6 +73,9 @@ pub struct ClusterRestore {
     pub is_complete: bool,
     #[prost(string, tag = "3")]
     pub summary: String,
+    /// The time of the restore point that is used, if any. A repeated restore must use the same.
+    #[prost(int64, optional, tag = "4")]
+    pub point_ms: Option<i64>,
 }
 
 /// A topic's place in the bucket.
@@ -84,6 +92,9 @@ pub struct RemoteTopic {
     /// keep increasing, and an object with a lower term is from before the restore.
     #[prost(uint64, tag = "3")]
     pub first_term: u64,
+    /// Whether the directory has only ever been used for the chains of restore points.
+    #[prost(bool, tag = "4")]
+    pub is_only_for_points: bool,
 }
 
 #[derive(Clone, PartialEq, Eq, prost::Message, Serialize, Deserialize)]
@@ -96,15 +107,36 @@ pub struct TopicRestore {
     /// Whether the objects are backups of a compacted topic, whose records are appended again.
     #[prost(bool, tag = "3")]
     pub is_backup: bool,
-    /// The name of the object from which each remaining partition is restored.
+    /// The name of the object from which each remaining partition is restored. It is empty for a
+    /// partition that is restored from `point`.
     #[prost(btree_map = "uint32, string", tag = "4")]
     pub pending: BTreeMap<u32, String>,
+    #[prost(message, optional, tag = "5")]
+    pub point: Option<PointRestore>,
+}
+
+/// The part of a restore point from which a topic is restored.
+#[derive(Clone, PartialEq, Eq, prost::Message, Serialize, Deserialize)]
+pub struct PointRestore {
+    /// The directory of the cluster that took the point.
+    #[prost(string, tag = "1")]
+    pub cluster_directory: String,
+    #[prost(int64, tag = "2")]
+    pub time_ms: i64,
+    /// The ID that the topic has in the point.
+    #[prost(bytes = "vec", tag = "3")]
+    pub topic_id: Vec<u8>,
+    #[prost(btree_map = "uint32, message", tag = "4")]
+    pub partitions: BTreeMap<u32, PartitionBackup>,
+    /// Whether the records of a missing or corrupt object are left out, instead of waited for.
+    #[prost(bool, tag = "5")]
+    pub skips_damaged: bool,
 }
 
 /// A change of this state. It is both a command and a record.
 #[derive(Clone, PartialEq, prost::Message, Serialize, Deserialize)]
 pub struct RemoteChanged {
-    #[prost(oneof = "RemoteChange", tags = "1, 2, 3, 4, 5")]
+    #[prost(oneof = "RemoteChange", tags = "1, 2, 3, 4, 5, 6")]
     pub change: Option<RemoteChange>,
 }
 
@@ -124,6 +156,9 @@ pub enum RemoteChange {
     PartitionsRestored(PartitionsRestored),
     #[prost(message, tag = "5")]
     ClusterRestore(ClusterRestore),
+    /// Like `TopicDirectory`, for a topic that uploads only for restore points.
+    #[prost(bytes = "vec", tag = "6")]
+    BackupDirectory(Vec<u8>),
 }
 
 #[derive(Clone, PartialEq, prost::Message, Serialize, Deserialize)]
@@ -152,6 +187,13 @@ impl RemoteStorageState {
 impl Topic {
     pub fn is_tiered(&self) -> bool {
         is_enabled_in(&self.configs)
+    }
+
+    /// Returns the topic's directory if its partitions may have objects there, other than the chains
+    /// of restore points.
+    pub fn objects_directory(&self) -> Option<&str> {
+        let remote = self.remote.as_ref()?;
+        (!remote.is_only_for_points).then_some(&remote.directory)
     }
 
     /// Returns true if the configs ask for the topic's objects to be deleted.
@@ -207,6 +249,9 @@ pub(crate) fn decide(
     let is_change = match &change {
         RemoteChange::ClusterDirectory(_) => state.directory.is_empty(),
         RemoteChange::TopicDirectory(id) => {
+            topic(id)?.objects_directory().is_none() && !state.directory.is_empty()
+        }
+        RemoteChange::BackupDirectory(id) => {
             topic(id)?.remote.is_none() && !state.directory.is_empty()
         }
         RemoteChange::Purged(directory) => state.is_deleted(directory),
@@ -253,13 +298,10 @@ impl MetadataImage {
                 Arc::make_mut(&mut self.remote).directory = directory.clone();
             }
             RemoteChange::TopicDirectory(id) => {
-                let id = decode_uuid(id)?;
-                let remote = RemoteTopic {
-                    directory: self.remote.topic_directory(id),
-                    ..RemoteTopic::default()
-                };
-                self.forget_remote_deletion(&remote.directory);
-                self.change_topic(index, &id, |topic| topic.remote = Some(remote.into()));
+                self.assign_directory(index, decode_uuid(id)?, false)
+            }
+            RemoteChange::BackupDirectory(id) => {
+                self.assign_directory(index, decode_uuid(id)?, true)
             }
             RemoteChange::Purged(directory) => self.forget_remote_deletion(directory),
             RemoteChange::PartitionsRestored(restored) => {
@@ -270,6 +312,9 @@ impl MetadataImage {
                     remote.restore.take_if(|restore| {
                         for partition in &restored.partitions {
                             restore.pending.remove(partition);
+                            if let Some(point) = &mut restore.point {
+                                point.partitions.remove(partition);
+                            }
                         }
                         restore.pending.is_empty()
                     });
@@ -280,6 +325,21 @@ impl MetadataImage {
             }
         }
         Ok(())
+    }
+
+    /// Gives a topic a directory, unless it has one, and records what it is used for.
+    fn assign_directory(&mut self, index: Index, id: Uuid, is_only_for_points: bool) {
+        let current = self
+            .stored_topic(&id)
+            .and_then(|topic| topic.remote.clone());
+        let mut remote = current.map(Arc::unwrap_or_clone).unwrap_or(RemoteTopic {
+            directory: self.remote.topic_directory(id),
+            ..RemoteTopic::default()
+        });
+        remote.is_only_for_points = is_only_for_points;
+
+        self.forget_remote_deletion(&remote.directory);
+        self.change_topic(index, &id, |topic| topic.remote = Some(remote.into()));
     }
 
     /// Ends the deletion of a directory, because it is empty or a topic uses it again. A repeated
@@ -294,6 +354,7 @@ impl MetadataImage {
     /// Records that the objects of a topic that is being deleted may be deleted too.
     pub(crate) fn note_remote_deletion(
         &mut self,
+        index: Index,
         topic: &Topic,
         tenant: Option<&str>,
         is_purged: bool,
@@ -304,6 +365,8 @@ impl MetadataImage {
         let first = topic.partitions.first();
         let deletion = topic.deletion.as_deref();
         let tenant = tenant.or(deletion.map(|deletion| &*deletion.principal));
+        let last_live_version =
+            deletion.map_or(index.0.saturating_sub(1), |deletion| deletion.version);
         Arc::make_mut(&mut self.remote)
             .deleted_topics
             .push(DeletedRemoteTopic {
@@ -315,6 +378,7 @@ impl MetadataImage {
                 tenant: tenant.unwrap_or_default().to_owned(),
                 deleted_at_ms: deletion.map(|deletion| deletion.deleted_at_ms),
                 is_purged,
+                last_live_version,
             });
     }
 

@@ -227,7 +227,7 @@ impl Topic {
     pub fn check_discardable(&self, partition: &Partition) -> Result<(), MetadataRejection> {
         self.check_deletable()?;
 
-        let obstacle = if self.remote.is_some() {
+        let obstacle = if self.objects_directory().is_some() {
             "its topic uses tiered storage; delete the topic instead"
         } else if partition.is_reassigning() || partition.created.len() < partition.replicas.len() {
             "one of its replicas is being moved or replaced; try again afterward"

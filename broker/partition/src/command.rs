@@ -1,7 +1,7 @@
 //! The commands that a partition accepts, their results, and their errors.
 
 use super::batch_effect::BatchEffect;
-use super::mirror::{MirrorChange, MirrorCommand, MirrorRejection};
+use super::mirror::{MirrorAppend, MirrorChange, MirrorCommand, MirrorRejection};
 use super::producer::ProducerRejection;
 use super::producers::active::ActiveProducers;
 use super::restored::RestoredLog;
@@ -58,7 +58,9 @@ impl Command {
             | Command::Tiered(
                 TieredCommand::SetLocalStart(_)
                 | TieredCommand::SetManifest(_)
-                | TieredCommand::Restore(_),
+                | TieredCommand::Restore(_)
+                | TieredCommand::AppendRestored(_)
+                | TieredCommand::EndRestore { .. },
             ) => MillraceVersion::Base.level(),
         }
     }
@@ -73,6 +75,10 @@ pub enum TieredCommand {
     SetManifest(Box<Manifest>),
     /// Makes an empty partition continue a log in the bucket. It has no effect on any other.
     Restore(Box<RestoredLog>),
+    /// Appends batches from a restore point at their original offsets, as a mirror does.
+    AppendRestored(Box<MirrorAppend>),
+    /// Aborts the transactions that were open at the restore point, if the log ends as expected.
+    EndRestore { expected_end: Offset, now_ms: i64 },
 }
 
 /// Appends batches to the log atomically. [`Append::new`] validates them on the caller's thread, so

@@ -119,12 +119,13 @@ impl EntryContent {
             EntryKind::MirrorState => MirrorState::decode(&mut Reader::new(&entry.data))
                 .map(|state| EntryContent::MirrorState(state.into()))
                 .map_err(invalid),
-            EntryKind::Batches | EntryKind::Mirrored(_) | EntryKind::Promote { .. } => {
-                Ok(EntryContent::Batches {
-                    header,
-                    batches: read_batches(index, &header, &entry.data)?,
-                })
-            }
+            EntryKind::Batches
+            | EntryKind::Mirrored(_)
+            | EntryKind::Promote { .. }
+            | EntryKind::EndRestore => Ok(EntryContent::Batches {
+                header,
+                batches: read_batches(index, &header, &entry.data)?,
+            }),
         }
     }
 }
@@ -381,8 +382,8 @@ impl CommittedState {
                 self.advance_log_start(progress.log_start.min(self.high_watermark), changes);
             }
             // Both clusters may have assigned the same producer IDs. A local producer's first batch
-            // could otherwise be dropped as a duplicate of a mirrored one.
-            EntryKind::Promote { .. } => self.producers.clear(),
+            // could otherwise be dropped as a duplicate of a mirrored or restored one.
+            EntryKind::Promote { .. } | EntryKind::EndRestore => self.producers.clear(),
             _ => {}
         }
     }

@@ -151,7 +151,10 @@ impl UncommittedTail {
         self.log_end = header.next_offset();
 
         MirrorState::apply(&mut self.mirror, header);
-        if matches!(header.kind, EntryKind::Promote { .. }) {
+        if matches!(
+            header.kind,
+            EntryKind::Promote { .. } | EntryKind::EndRestore
+        ) {
             self.clear_producers(index);
         }
     }

@@ -186,7 +186,7 @@ impl Findings {
                     partition.group(),
                     format!(
                         "{}/{}",
-                        partition.topic.remote.as_ref()?.directory,
+                        partition.topic.objects_directory()?,
                         partition.index
                     ),
                 ))
@@ -216,7 +216,7 @@ impl Findings {
         let failure = failure.unwrap_or_else(|| "the store did not answer".to_owned());
         for partition in partitions
             .iter()
-            .filter(|partition| partition.topic.remote.is_some())
+            .filter(|partition| partition.topic.objects_directory().is_some())
         {
             self.bucket
                 .entry(partition.group())

@@ -40,6 +40,13 @@ pub(crate) struct AccessState {
     pub restore_problem: Option<String>,
 }
 
+impl AccessState {
+    /// Returns why the last check has failed, if it has.
+    pub fn failure(&self) -> Option<String> {
+        self.result.clone()?.err()
+    }
+}
+
 pub(crate) fn heartbeats_directory(cluster_directory: &str) -> String {
     format!("{cluster_directory}/brokers")
 }
@@ -156,7 +163,7 @@ impl RemoteStorage {
     pub fn problem(&self) -> Option<String> {
         let access = self.access.lock();
         let problems = [
-            access.result.clone().and_then(Result::err),
+            access.failure(),
             access.restore_problem.clone(),
             self.leaders.problem(),
             self.reader.recent_failure(),
@@ -171,10 +178,9 @@ impl RemoteStorage {
             Some(problem) => Some(Err(problem)),
             None => self.is_up().then_some(Ok(())),
         };
-        self.replicas
-            .cluster()
-            .impact()
-            .set_remote_storage_status(status);
+        let impact = self.replicas.cluster().impact();
+        impact.set_remote_storage_status(status);
+        impact.set_restore_point_health(self.restore_point_health());
     }
 }
 

@@ -16,10 +16,14 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 /// The longest time before a new active controller takes up this work.
-const POLL_INTERVAL: Duration = Duration::from_secs(1);
+pub(crate) const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Older backups are kept in case the newest is damaged, or is being read by a restore.
 const KEPT_BACKUPS: usize = 3;
+
+/// The most deleted topics of one tenant whose objects stay for the restore points that have them.
+/// Each takes an entry in the metadata.
+const MAX_DELETED_FOR_POINTS: usize = 10_000;
 
 fn backups_directory(cluster_directory: &str) -> String {
     format!("{cluster_directory}/metadata")
@@ -100,10 +104,10 @@ impl RemoteStorage {
         let mut result = Ok(());
         let topics = image.topics.stored();
         for topic in topics.filter(|topic| topic.is_tiered() && topic.restore().is_none()) {
-            let Some(remote) = &topic.remote else {
+            let Some(topic_directory) = topic.objects_directory() else {
                 continue;
             };
-            if bucket.list(&remote.directory).try_next().await?.is_some() {
+            if bucket.list(topic_directory).try_next().await?.is_some() {
                 return Ok(());
             }
 
@@ -122,22 +126,29 @@ impl RemoteStorage {
         result
     }
 
+    pub(crate) async fn encode_metadata(
+        &self,
+        image: Arc<MetadataImage>,
+        term: Term,
+    ) -> Result<Vec<u8>, TaskError> {
+        let cluster_id = self.cluster_id.clone();
+        let last_entry = EntryId {
+            term,
+            index: image.version,
+        };
+        let now_s = now_ms().unsigned_abs() / 1_000;
+        let header = BackupHeader::new(cluster_id, self.config.node_id, last_entry, now_s);
+
+        let encoded = blocking(move || Backup::of(&image, header).encode()).await?;
+        encoded.map_err(TaskError::Other)
+    }
+
     async fn upload_backup(&self, image: Arc<MetadataImage>, term: Term) -> Result<(), TaskError> {
         self.check_is_same_store(&image).await?;
         let directory = image.remote.directory.clone();
         let index = image.version;
         let rewound_at = image.last_rewind.index;
-        let cluster_id = self.cluster_id.clone();
-        let now_s = now_ms().unsigned_abs() / 1_000;
-        let header = BackupHeader::new(
-            cluster_id,
-            self.config.node_id,
-            EntryId { term, index },
-            now_s,
-        );
-        let bytes = blocking(move || Backup::of(&image, header).encode())
-            .await?
-            .map_err(TaskError::Other)?;
+        let bytes = self.encode_metadata(image, term).await?;
         let key = backup_key(&directory, index);
         self.bucket.put(&key, bytes.into()).await?;
         // The backups from before a rewind may describe topics that this metadata does not know.
@@ -166,8 +177,15 @@ impl RemoteStorage {
                 )
             }));
             let mut problem = None;
-            for topic in &image.remote.deleted_topics {
+            let mut count_by_tenant: HashMap<&str, usize> = HashMap::new();
+            for topic in image.remote.deleted_topics.iter().rev() {
+                let count = count_by_tenant.entry(&topic.tenant).or_default();
+                *count += 1;
+                let is_kept_for_point =
+                    *count <= MAX_DELETED_FOR_POINTS && self.may_be_in_point(topic);
+
                 if is_active
+                    && (topic.is_purged || !is_kept_for_point)
                     && self.is_purge_due(topic, seen_at[&topic.directory])
                     && let Err(error) = self.purge(&topic.directory).await
                 {
@@ -176,6 +194,13 @@ impl RemoteStorage {
             }
             self.access.lock().purge_problem = problem;
         }
+    }
+
+    /// Returns true unless all restore points are known to be from after the topic's deletion.
+    fn may_be_in_point(&self, topic: &DeletedRemoteTopic) -> bool {
+        let kept = self.points.kept();
+        let oldest = kept.as_ref().and_then(|kept| kept.oldest.as_ref());
+        oldest.is_none_or(|point| point.metadata_version <= topic.last_live_version)
     }
 
     /// The time for which a topic was kept counts toward the delay.

@@ -164,6 +164,11 @@ impl TaskError {
     pub fn other(error: impl Display) -> TaskError {
         TaskError::Other(error.to_string())
     }
+
+    /// See [`StoreError::is_damage`].
+    pub fn is_damage(&self) -> bool {
+        matches!(self, TaskError::Store(error) if error.is_damage())
+    }
 }
 
 impl<R: Display> From<RaftError<R>> for TaskError {

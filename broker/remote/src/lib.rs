@@ -7,6 +7,8 @@
 //! ```text
 //! <cluster ID>.<random suffix>/
 //!     topics/<topic ID>/<partition>/<sequence>-<term>-<attempt>   records
+//!     topics/<topic ID>/backup/<partition>/<the same>             chains of restore points
+//!     points/<time>                                               restore points
 //!     metadata/<log index>                                        backups of the metadata
 //!     brokers/<node ID>                                           written by each access check
 //!     taken-over-by/<cluster directory>                           see `restore`
@@ -15,14 +17,15 @@
 //! - `store` creates the store's client, `bucket` uses it, and `access` checks that it works.
 //!   `contained` keeps the client's panics from stopping the broker.
 //! - `leader` does the work for the partitions that this broker leads: uploads, retention,
-//!   deletion, backups of compacted topics, and their part of a restore.
+//!   deletion, backups, and their part of a restore.
+//! - `points` takes restore points.
 //! - `disabling` ends tiered storage for a topic. It also runs on a broker without a bucket.
 //! - `controller` backs up the metadata, and deletes the objects of deleted topics.
 //! - `reader` downloads blocks for consumers, and `footers` caches the objects' indexes.
 //! - [`restore`] creates topics, or a whole cluster, from a bucket.
 //!
 //! **Invariant:** nothing outside this crate waits for the store, except a request for records that
-//! are only there. All of its work runs on threads of its own.
+//! are only there, and for a few seconds the removal of records that a restore point needs. All of its work runs on threads of its own.
 
 mod access;
 mod bucket;
@@ -33,6 +36,7 @@ mod error;
 mod footers;
 mod leader;
 mod lookup;
+mod points;
 mod rate_limit;
 mod reader;
 pub mod restore;
@@ -43,6 +47,7 @@ mod upload;
 pub use error::{FailureReason, Operation, StoreError};
 pub use leader::LeaderTotals;
 pub use lookup::{BucketLookup, NewestObject};
+pub use points::{PointList, format_time};
 pub use reader::{CachedBlock, RemoteRead, RemoteReader};
 pub use stats::RemoteStats;
 
@@ -55,12 +60,13 @@ use millrace_cluster::EffectiveConfig;
 use millrace_cluster::reconcile::Replicas;
 use millrace_common::memory_plan::{MemoryHolder, MemoryPlan};
 use millrace_config::BrokerConfig;
-use millrace_coordinator::GroupCoordinators;
+use millrace_coordinator::{GroupCoordinators, TransactionCoordinators};
 use millrace_limits::{AllowanceRule, Ledger, Pool};
 use millrace_metadata::remote::RemoteChange;
 use millrace_metadata::{MetadataCommand, MetadataHandle};
 use millrace_process::log_limiter::LogLimiter;
 use parking_lot::Mutex;
+use points::RestorePoints;
 use rate_limit::RateLimit;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -82,6 +88,7 @@ pub struct RemoteStorageParts {
     pub metadata: MetadataHandle,
     pub replicas: Replicas,
     pub groups: Arc<GroupCoordinators>,
+    pub transactions: Arc<TransactionCoordinators>,
     /// The plan for all of the broker's memory.
     pub memory: MemoryPlan,
     pub stop: CancellationToken,
@@ -97,12 +104,14 @@ pub struct RemoteStorage {
     metadata: MetadataHandle,
     replicas: Replicas,
     groups: Arc<GroupCoordinators>,
+    transactions: Arc<TransactionCoordinators>,
     bucket: WritableBucket,
     footers: Arc<FooterCache>,
     reader: Arc<RemoteReader>,
     upload_memory: Pool,
     upload_rate: RateLimit,
     leaders: LeaderStates,
+    points: RestorePoints,
     access: Mutex<AccessState>,
     /// Held while a restore creates its topics.
     restore_lock: tokio::sync::Mutex<()>,
@@ -152,6 +161,7 @@ impl RemoteStorage {
                 }
             };
         };
+        restore::time_at_startup(&config)?;
         let bucket = WritableBucket::open(url, &config)
             .map_err(|reason| format!("millrace.remote.storage.url: {reason}"))?;
 
@@ -190,9 +200,11 @@ impl RemoteStorage {
             metadata: parts.metadata,
             replicas: parts.replicas,
             groups: parts.groups,
+            transactions: parts.transactions,
             bucket,
             footers,
             leaders: LeaderStates::default(),
+            points: RestorePoints::default(),
             access: Mutex::default(),
             restore_lock: tokio::sync::Mutex::default(),
             stats,
@@ -210,6 +222,7 @@ impl RemoteStorage {
         storage
             .spawner
             .spawn(storage.clone().purge_deleted_topics());
+        storage.start_restore_points();
         Ok(Some(storage))
     }
 
@@ -240,6 +253,10 @@ impl RemoteStorage {
         Duration::from_millis(self.config.remote_log_manager_task_interval_ms)
     }
 
+    fn backup_interval(&self) -> Duration {
+        Duration::from_millis(self.current_config().remote_storage_backup_interval_ms)
+    }
+
     fn delete_delay(&self) -> Duration {
         Duration::from_millis(self.config.remote_storage_delete_delay_ms)
     }
@@ -258,6 +275,7 @@ impl RemoteStorage {
             tokio::time::sleep(HOUSEKEEPING_INTERVAL).await;
             self.apply_rate_limits();
             self.reader.expire();
+            self.points.participant.drop_abandoned_attempt();
             self.publish_status();
         }
     }

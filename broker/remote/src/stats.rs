@@ -10,6 +10,8 @@ pub struct RemoteStats {
     pub downloaded_bytes: AtomicU64,
     pub unread_blocks: AtomicU64,
     pub deleted_objects: AtomicU64,
+    /// The attempts to take a restore point that have written none.
+    pub abandoned_points: AtomicU64,
     errors: [[AtomicU64; FailureReason::ALL.len()]; Operation::ALL.len()],
 }
 

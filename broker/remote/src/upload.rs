@@ -12,6 +12,8 @@ use millrace_tiered::writer::BLOCK_BYTES;
 use millrace_tiered::{EpochRecord, Footer, Manifest, ObjectWriter};
 use std::sync::atomic::{AtomicU64, Ordering};
 
+pub(crate) const UPLOAD_HOLDER: &str = "tiered storage";
+
 /// A replica never leads again in the same term after a restart, so this need not be durable.
 static NEXT_ATTEMPT: AtomicU64 = AtomicU64::new(0);
 
@@ -27,10 +29,11 @@ pub(crate) struct Upload<'a> {
 }
 
 impl RemoteStorage {
-    /// Waits for the memory to upload an object of at most about `bytes`.
-    pub(crate) async fn reserve_for_upload(&self, bytes: u64) -> Reservation {
+    /// Waits for the memory to upload an object of at most about `bytes`. The uploads of different
+    /// holders take turns.
+    pub(crate) async fn reserve_for_upload(&self, holder: &str, bytes: u64) -> Reservation {
         let buffered = usize::try_from(bytes).map_or(MAX_SINK_BYTES, |it| it.min(MAX_SINK_BYTES));
-        let holder = Holder::administrator("tiered storage");
+        let holder = Holder::administrator(holder);
         let bytes = buffered + BLOCK_BYTES as usize;
         self.upload_memory.reserve(&holder, bytes).await
     }
@@ -59,7 +62,7 @@ impl RemoteStorage {
         term: Term,
         recovery_term: Option<Term>,
     ) -> Upload<'_> {
-        let memory = self.reserve_for_upload(u64::MAX).await;
+        let memory = self.reserve_for_upload(UPLOAD_HOLDER, u64::MAX).await;
         let mut manifest = Manifest::default();
         if let Some(recovery_term) = recovery_term {
             manifest.note_recovery(recovery_term);

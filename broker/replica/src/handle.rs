@@ -262,6 +262,7 @@ impl PartitionHandle {
         before: Option<Offset>,
     ) -> Result<Offset, RaftError<PartitionRejection>> {
         self.note_requested_log_start(before);
+        self.shared.give_way_to_backup().await;
         let command = Command::DeleteRecords(SetLogStart { offset: before });
         match self.submit(command).await? {
             Output::LogStart(offset) => Ok(offset),

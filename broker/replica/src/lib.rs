@@ -16,6 +16,7 @@
 
 mod backend;
 mod backpressure;
+mod backup;
 mod catch_up;
 mod cleaner;
 mod cleanup_plan;
@@ -61,6 +62,7 @@ mod unpin;
 
 pub use backend::StorageBackend;
 pub use backpressure::{Backpressure, MAX_BACKPRESSURE_DELAY};
+pub use backup::{BackupHold, CompactionProgress};
 pub use catch_up::ImportError;
 pub use deferred_read::{DeferredRead, DeferredReadError, next_offset};
 pub use disk_latency::HUNG_READ_THRESHOLD;

@@ -3,6 +3,7 @@
 
 use super::Error;
 use super::backpressure::Backpressure;
+use super::backup::BackupState;
 use super::log_dir_host::{LogDirHost, RaftHandle, RaftWorker};
 use super::space::ReplicaSpace;
 use millrace_common::entry::StateBase;
@@ -50,6 +51,7 @@ pub(super) struct SharedPartition {
     pub delete_horizon_ms: AtomicI64,
     /// See [`crate::PartitionHandle::requested_log_start`].
     pub requested_log_start: AtomicI64,
+    pub backup: Mutex<BackupState>,
     location: RwLock<Arc<ReplicaLocation>>,
 }
 
@@ -102,6 +104,7 @@ impl SharedPartition {
             compaction_lock: Mutex::default(),
             delete_horizon_ms: AtomicI64::new(0),
             requested_log_start: AtomicI64::new(0),
+            backup: Mutex::default(),
             location: RwLock::new(Arc::new(location)),
         }
     }

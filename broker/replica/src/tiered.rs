@@ -1,13 +1,14 @@
 //! The operations on a local replica that tiered storage needs. Nothing in this crate talks to the
 //! bucket, so a slow store cannot delay sealing or replication.
 
-use super::handle::{PartitionHandle, ReadError};
+use super::handle::{AppendError, PartitionHandle, ReadError};
 use bytes::Bytes;
 use millrace_common::aborted::AbortedTransaction;
 use millrace_common::ids::Offset;
+use millrace_common::ports::Ack;
+use millrace_partition::mirror::MirrorAppend;
 use millrace_partition::{Command, PartitionRejection, SetLogStart, TieredCommand};
 use millrace_raft::RaftError;
-use millrace_storage::read::ReadRange;
 use millrace_storage::retention::{self, Retention};
 use std::ops::Range;
 use std::sync::atomic::Ordering;
@@ -19,6 +20,19 @@ impl PartitionHandle {
         command: TieredCommand,
     ) -> Result<(), RaftError<PartitionRejection>> {
         self.submit(Command::Tiered(command)).await.map(drop)
+    }
+
+    /// Appends batches from a restore point, and completes when they are committed.
+    pub async fn append_restored(&self, append: MirrorAppend) -> Result<(), AppendError> {
+        let bytes = append.size_bytes();
+        let limit_bytes = self.max_entry_bytes();
+        if bytes > limit_bytes {
+            return Err(AppendError::TooLarge { bytes, limit_bytes });
+        }
+        self.check_room_for_producer(Ack::Committed { voters: 1 })?;
+
+        let command = TieredCommand::AppendRestored(append.into());
+        Ok(self.submit_tiered(command).await?)
     }
 
     /// Advances the log start for retention, which leaves [`Self::requested_log_start`] unchanged.
@@ -55,12 +69,7 @@ impl PartitionHandle {
         upto: Offset,
         max_bytes: u64,
     ) -> Result<(Bytes, Vec<AbortedTransaction>), ReadError> {
-        self.check_local(from, upto)?;
-        let records = self.read_range(ReadRange {
-            from,
-            upto,
-            max_bytes,
-        })?;
+        let records = self.read_below(from, upto, max_bytes)?;
         let aborted = self.aborted_in(from, crate::next_offset(&records, from))?;
         Ok((records, aborted))
     }

@@ -37,3 +37,5 @@ pub const SPACE_REPORT: u16 = 21;
 pub const REPAIR_RECORDS: u16 = 22;
 pub const VITALS: u16 = 23;
 pub const WALL_CLOCK: u16 = 24;
+pub const RESTORE_POINT_STEP: u16 = 25;
+pub const RESTORE_POINTS: u16 = 26;

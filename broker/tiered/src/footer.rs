@@ -36,6 +36,8 @@ pub enum FormatError {
     Version(u8),
     #[error("its footer has a wrong length or checksum")]
     FooterChecksum,
+    #[error("it has a wrong checksum")]
+    Checksum,
     #[error("its footer has more than {MAX_FOOTER_BYTES} bytes")]
     FooterTooLarge,
     #[error("the block at byte {0} has a wrong length or checksum")]

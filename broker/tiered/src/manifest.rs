@@ -15,6 +15,7 @@ use bytes::Bytes;
 use millrace_common::ids::Offset;
 use millrace_common::ports::Term;
 use prost::Message as _;
+use serde::{Deserialize, Serialize};
 use std::ops::Range;
 
 /// The number of entries that are folded into one.
@@ -68,7 +69,7 @@ pub struct ManifestEntry {
 }
 
 /// An object, and the byte position of its footer.
-#[derive(Clone, Copy, PartialEq, Eq, prost::Message)]
+#[derive(Clone, Copy, PartialEq, Eq, prost::Message, Serialize, Deserialize)]
 pub struct FooterLocation {
     #[prost(message, required, tag = "1")]
     pub object: ObjectName,

@@ -1,10 +1,11 @@
 //! The name of an object within its partition's directory.
 
 use millrace_common::ports::Term;
+use serde::{Deserialize, Serialize};
 use std::fmt;
 
 /// Identifies one attempt to upload an object. Its text form sorts by sequence number.
-#[derive(Clone, Copy, PartialEq, Eq, Hash, prost::Message)]
+#[derive(Clone, Copy, PartialEq, Eq, Hash, prost::Message, Serialize, Deserialize)]
 pub struct ObjectName {
     /// The object's place in its partition. At most one object is committed with each number.
     #[prost(uint64, tag = "1")]

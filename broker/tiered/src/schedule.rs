@@ -4,7 +4,7 @@
 //! hour has passed. A topic's settings can only lower these limits.
 
 /// The size at which an object is complete.
-const MAX_OBJECT_BYTES: u64 = 64 << 20;
+pub const MAX_OBJECT_BYTES: u64 = 64 << 20;
 
 const MAX_WAIT_MS: i64 = 60 * 60 * 1000;
 

@@ -103,8 +103,9 @@ impl ObjectWriter {
         self.entry.footer_position >= max_bytes || self.aborted.len() >= MAX_ABORTED
     }
 
-    /// Adds a block: at least one whole batch, read from [`Self::next_offset`] and below the last
-    /// stable offset. `aborted` are the aborted transactions with records in it.
+    /// Adds a block: at least one whole batch, read from [`Self::next_offset`]. The block of a tiered
+    /// object ends below the last stable offset, and `aborted` are the aborted transactions with
+    /// records in it.
     pub fn push(&mut self, records: &[u8], aborted: &[AbortedTransaction]) {
         let mut block = BlockRecord {
             next_offset: self.entry.next_offset,

@@ -37,6 +37,9 @@ impl TransactionStateMachine {
 
         let mut next = current.clone();
         match current.state {
+            Ongoing if is_commit && step.are_commits_paused => {
+                return Err(Rejection::CommitsPaused);
+            }
             Ongoing => {}
             PrepareCommit | PrepareAbort => return Err(Rejection::Completing),
             // A V2 producer cannot know whether its first write began a transaction.

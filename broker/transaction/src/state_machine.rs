@@ -21,6 +21,8 @@ pub struct Step {
     pub new_owner: Option<Name>,
     /// The IDs of the topics that the request names, as its sender knows them.
     pub topic_ids: TopicIds,
+    /// Whether a decision to commit must wait, because a restore point is being taken.
+    pub are_commits_paused: bool,
     pub records: Vec<TransactionRecord>,
     /// The transactions that this step prepared, with the partitions that need their markers.
     pub prepared: Vec<(Name, Marker, Partitions)>,
@@ -33,6 +35,8 @@ pub enum Rejection {
     Completing,
     /// Nothing changed. Repeat the step with [`Step::new_producer_id`].
     NeedsProducerId,
+    /// Nothing changed. Repeat the step without [`Step::are_commits_paused`].
+    CommitsPaused,
 }
 
 impl Rejection {
@@ -40,7 +44,7 @@ impl Rejection {
     pub fn code(self) -> ErrorCode {
         match self {
             Rejection::Error(code) => code,
-            Rejection::Completing => ErrorCode::ConcurrentTransactions,
+            Rejection::Completing | Rejection::CommitsPaused => ErrorCode::ConcurrentTransactions,
             Rejection::NeedsProducerId => ErrorCode::CoordinatorLoadInProgress,
         }
     }
@@ -74,6 +78,13 @@ impl TransactionStateMachine {
 
     pub fn iter(&self) -> impl Iterator<Item = (&Name, &Transaction)> {
         self.transactions.iter()
+    }
+
+    /// Returns each transaction that is to commit and is not complete yet, with the position of that
+    /// decision in the log.
+    pub fn prepared_commits(&self) -> impl Iterator<Item = (&Name, i64)> {
+        let unfinished = self.unfinished.iter();
+        unfinished.filter_map(|id| Some((id, self.transactions[id].prepared_commit_position()?)))
     }
 
     /// Returns the estimated memory of all transactional IDs.

@@ -145,6 +145,11 @@ pub struct Transaction {
 }
 
 impl Transaction {
+    /// Returns the log position of the decision to commit, while its markers are being written.
+    pub fn prepared_commit_position(&self) -> Option<i64> {
+        (self.state == TransactionState::PrepareCommit).then_some(self.position)
+    }
+
     pub(crate) fn new(
         producer: ProducerEpoch,
         timeout_ms: i32,

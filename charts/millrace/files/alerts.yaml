@@ -371,6 +371,20 @@ groups:
             for an upload for {{ $value | humanizeDuration }}. Its records stay on the local disks.
           runbook: docs/operations/runbooks.md#millraceremoteuploaddelayed
 
+      # Only the active controller has the age, so the rule drops the labels that change with it.
+      - alert: MillraceRestorePointOverdue
+        expr: |
+          max by (namespace, job) (millrace_restore_point_age_seconds)
+            > max by (namespace, job) (millrace_restore_point_max_age_seconds)
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: The backup in the bucket is out of date.
+          description: >-
+            The newest complete restore point of {{ $labels.job }} is
+            {{ $value | humanizeDuration }} old. `millracectl cluster health` says why.
+          runbook: docs/operations/runbooks.md#millracerestorepointoverdue
+
       # Only a failed download keeps records from consumers.
       - alert: MillraceRemoteObjectUnreadable
         expr: |

@@ -79,6 +79,9 @@ enum Command {
     /// List, describe, configure, drain and remove brokers.
     #[command(subcommand, alias = "brokers")]
     Broker(broker::Command),
+    /// List and take the backups in the cluster's bucket.
+    #[command(subcommand, alias = "restore-points")]
+    RestorePoint(restore_point::Command),
     /// Check the cluster as a whole, and change its settings.
     #[command(subcommand)]
     Cluster(cluster::Command),
@@ -111,6 +114,7 @@ async fn dispatch(command: Command, session: &Session) -> anyhow::Result<()> {
         Command::Connector(command) => connector::run(command, session).await,
         Command::User(command) => user::run(command, session).await,
         Command::Acl(command) => acl::run(command, session).await,
+        Command::RestorePoint(command) => restore_point::run(command, session).await,
         Command::Whoami => whoami::run(session).await,
         Command::Quota(command) => quota::run(command, session).await,
         Command::Transaction(command) => transaction::run(command, session).await,

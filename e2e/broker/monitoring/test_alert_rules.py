@@ -204,6 +204,10 @@ CASES = {
     ],
     "RemoteStorageUnreachable": single("remote_storage_up", 0, 1, briefly(0, 3, otherwise=1)),
     "RemoteUploadDelayed": single("remote_upload_delay_seconds", rising(60), 45, "0+60x13 0x50"),
+    "RestorePointOverdue": [
+        {series("restore_point_age_seconds"): age, series("restore_point_max_age_seconds", 1): 1860}
+        for age in (rising(60), 600, briefly(2000, 3))
+    ],
     "RemoteObjectUnreadable": [
         remote_errors("download", missing="0x44 1x5"),
         remote_errors("download", missing=1, corrupt=1),

@@ -5,9 +5,10 @@
 //! time is a finding too, so an empty list of findings means that every check has passed.
 
 use crate::health::{drop_unreachable_leaders, is_offline, is_under_replicated};
+use crate::restore_points;
 use crate::storage::{self, ScrubSummary, StorageReports};
 use futures_util::future::join_all;
-use millrace_client::admin::{ConfigResource, LogDir};
+use millrace_client::admin::{ConfigResource, LogDir, RestorePoint};
 use millrace_client::health::{BrokerStatus, Health, PROBE_TIMEOUT, QuorumState};
 use millrace_client::wire::ErrorCode;
 use millrace_client::wire::condition_tag::{DemotedBy, Symptom};
@@ -75,6 +76,8 @@ pub struct Diagnosis {
     pub warnings: Vec<String>,
     /// One entry for each log directory of the Millrace brokers that have answered.
     pub scrubs: Vec<ScrubSummary>,
+    /// The newest complete restore point.
+    pub restore_point: Option<RestorePoint>,
 }
 
 pub async fn diagnose(kafka: &Client, deadline: Instant) -> Diagnosis {
@@ -92,14 +95,16 @@ pub async fn diagnose(kafka: &Client, deadline: Instant) -> Diagnosis {
     let mut topics = None;
     let mut warnings = describe_demotions(&health);
     let mut scrubs = Vec::new();
+    let mut restore_point = None;
     if let Some(source) = health.source() {
         kafka.prefer(source.address.clone());
-        let (listed, disks, (storage, unchecked), moves, next_steps) = tokio::join!(
+        let (listed, disks, (storage, unchecked), moves, next_steps, points) = tokio::join!(
             within(deadline, kafka.list_topics()),
             describe_disks(kafka, &health, deadline),
             describe_storage(kafka, &health, deadline),
             check_moves(kafka, &health, deadline, &mut warnings),
             within(deadline, kafka.describe_next_steps()),
+            within(deadline, kafka.describe_restore_points()),
         );
         match listed {
             Ok(listed) => findings.extend(check_partitions(
@@ -137,6 +142,14 @@ pub async fn diagnose(kafka: &Client, deadline: Instant) -> Diagnosis {
             }
             Err(error) => findings.push(not_checked("The need for a recovery", &error)),
         }
+        match points {
+            Ok(Some(points)) => {
+                findings.extend(restore_points::finding(&points));
+                restore_point = points.newest_complete();
+            }
+            Ok(None) => {}
+            Err(error) => findings.push(not_checked("The restore points", &error)),
+        }
     }
 
     findings.sort_by_key(|finding| std::cmp::Reverse(finding.severity));
@@ -145,6 +158,7 @@ pub async fn diagnose(kafka: &Client, deadline: Instant) -> Diagnosis {
         topics,
         warnings,
         scrubs,
+        restore_point,
         findings,
     }
 }

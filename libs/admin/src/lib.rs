@@ -40,6 +40,7 @@ pub mod reassignment;
 pub mod registry;
 pub mod replay;
 pub mod rest;
+pub mod restore_points;
 pub mod settings;
 pub mod source;
 pub mod storage;

@@ -138,7 +138,7 @@ impl TopicRules {
 }
 
 /// Returns whether `name` matches `entry`, in which each `*` stands for any text.
-fn matches_wildcards(entry: &str, name: &str) -> bool {
+pub fn matches_wildcards(entry: &str, name: &str) -> bool {
     let mut literals = entry.split('*');
     let prefix = literals.next().unwrap_or_default();
     let Some(suffix) = literals.next_back() else {

@@ -17,3 +17,5 @@ spec:
     restoreFrom:
       # The status.clusterId of the old cluster, with which its directory in the bucket starts.
       clusterId: MkU3OEVBNTcwNTJENDM2Qg
+      # Without a time, the newest restore point is used.
+      # at: "2027-01-31T12:00:00Z"

@@ -374,6 +374,10 @@ pub struct KafkaClusterStatus {
     /// Kafka cluster ID. Taken from the volumes, or generated if they are empty.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cluster_id: Option<String>,
+    /// Time of the newest complete restore point in the bucket, as `restoreFrom.at` accepts it.
+    /// The condition `BackedUp` says whether that point is recent, and otherwise why not.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub last_restore_point: Option<String>,
     /// Addresses and certificates of each listener.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub listeners: Vec<ListenerStatus>,

@@ -56,6 +56,12 @@ pub struct RestoreSource {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 500), extend("x-kubernetes-validations" = rules::tiered_storage::url()))]
     pub url: Option<String>,
+    /// The time to go back to, such as `2027-01-31T12:00:00Z`. The last restore point up to then is
+    /// used, and by default the newest. With `newest-records`, each partition gets its newest
+    /// records instead, and transactions can be restored in part.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 40), extend("x-kubernetes-validations" = rules::tiered_storage::time()))]
+    pub at: Option<String>,
     /// If true, this cluster uses the original objects instead of copies, and deletes them when
     /// their retention ends. The original cluster must never run again. Defaults to false.
     #[serde(default)]

@@ -72,6 +72,17 @@ pub struct RemoteStorageHealth {
     pub restoring_partitions: usize,
     /// Set if the cluster was created from a bucket.
     pub restore: Option<RestoreReport>,
+    /// Missing without an active controller.
+    pub restore_points: Option<RestorePointHealth>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct RestorePointHealth {
+    pub newest_complete_ms: Option<i64>,
+    pub is_overdue: bool,
+    /// Why there is no newer complete point, if there should be one.
+    pub problem: Option<String>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]

@@ -109,6 +109,7 @@ impl StatusInputs<'_> {
             conditions: before.conditions,
             observed_generation: self.cluster.metadata.generation,
             cluster_id: self.cluster_id.map(str::to_owned),
+            last_restore_point: self.last_restore_point(),
             listeners: self.listeners.clone(),
             certificate_authorities: (self.authorities.clone())
                 .unwrap_or(before.certificate_authorities),

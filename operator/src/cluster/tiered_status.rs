@@ -2,6 +2,8 @@
 //!
 //! - `TieredStorageReady` says whether the brokers can use the bucket. It does not affect `Ready`,
 //!   because the brokers serve their local records, and can be restarted, without the bucket.
+//! - `BackedUp` says whether the newest restore point is recent and complete. It does not affect
+//!   `Ready` either.
 //! - `Restored` exists while the spec has `restoreFrom`, or the brokers report an unfinished
 //!   restore. The cluster is not Ready while this condition is false.
 //!
@@ -17,12 +19,15 @@ use jiff::Timestamp;
 use std::collections::BTreeSet;
 
 const TIERED_STORAGE_READY: &str = "TieredStorageReady";
+const BACKED_UP: &str = "BackedUp";
 const RESTORED: &str = "Restored";
 
 const BUCKET_INACCESSIBLE: &str = "BucketInaccessible";
 const NOT_REPORTED: &str = "NotReported";
 const NOT_RESTORED: &str = "NotRestored";
 const OTHER_SOURCE: &str = "OtherSource";
+const POINT_INCOMPLETE: &str = "RestorePointIncomplete";
+const POINT_OVERDUE: &str = "RestorePointOverdue";
 const RESTORING: &str = "Restoring";
 
 /// A condition's status, which is `None` if it is unknown, and its reason and message.
@@ -33,6 +38,7 @@ impl StatusInputs<'_> {
         let generation = self.cluster.metadata.generation;
         for (kind, assessment) in [
             (TIERED_STORAGE_READY, self.assess_bucket()),
+            (BACKED_UP, self.assess_backup()),
             (RESTORED, self.assess_restore()),
         ] {
             match assessment {
@@ -87,6 +93,50 @@ impl StatusInputs<'_> {
         } else {
             let brokers = format_brokers(&unreported);
             unknown(format!("no report on {url} from {brokers}"))
+        })
+    }
+
+    /// Returns the time of the newest complete restore point. While the brokers do not report one,
+    /// the last known time stays, because that is when it is needed.
+    pub fn last_restore_point(&self) -> Option<String> {
+        let points = self
+            .remote_storage()
+            .and_then(|report| report.restore_points.as_ref());
+        match points.and_then(|points| points.newest_complete_ms) {
+            Some(time_ms) => Some(format!("{:.3}", Timestamp::from_millisecond(time_ms).ok()?)),
+            None => self.cluster.status.as_ref()?.last_restore_point.clone(),
+        }
+    }
+
+    fn assess_backup(&self) -> Option<Assessment> {
+        self.cluster.spec.tiered_storage.as_ref()?;
+        let points = self
+            .remote_storage()
+            .and_then(|report| report.restore_points.as_ref());
+        let Some(points) = points else {
+            return Some(unknown(
+                "no active controller reports on the restore points".to_owned(),
+            ));
+        };
+
+        Some(match (&points.problem, points.newest_complete_ms) {
+            (None, Some(_)) => {
+                let message = "the newest restore point is recent and complete";
+                (
+                    Some(true),
+                    ConditionDetail::new("RestorePointCurrent", message),
+                )
+            }
+            (None, None) => unknown("the first restore point is being taken".to_owned()),
+            (Some(problem), _) => {
+                let reason = if points.is_overdue {
+                    POINT_OVERDUE
+                } else {
+                    POINT_INCOMPLETE
+                };
+                let message = format!("there is no new, complete restore point: {problem}");
+                (Some(false), ConditionDetail::new(reason, message))
+            }
         })
     }
 
@@ -167,20 +217,21 @@ fn unknown(message: String) -> Assessment {
     (None, ConditionDetail::new(NOT_REPORTED, message))
 }
 
-/// Replaces an existing `TieredStorageReady` condition, when a reconcile could not refresh it.
+/// Replaces the existing conditions about the bucket, when a reconcile could not refresh them.
 pub fn set_unknown(all: &mut Vec<Condition>, generation: Option<i64>, at: Timestamp) {
-    let kind = TIERED_STORAGE_READY;
-    if all.iter().any(|condition| condition.type_ == kind) {
-        let message = "reconciling keeps failing, so the brokers' reports are not read";
-        conditions::set(
-            all,
-            kind,
-            None::<bool>,
-            NOT_REPORTED,
-            message,
-            generation,
-            at,
-        );
+    for kind in [TIERED_STORAGE_READY, BACKED_UP] {
+        if all.iter().any(|condition| condition.type_ == kind) {
+            let message = "reconciling keeps failing, so the brokers' reports are not read";
+            conditions::set(
+                all,
+                kind,
+                None::<bool>,
+                NOT_REPORTED,
+                message,
+                generation,
+                at,
+            );
+        }
     }
 }
 
@@ -188,12 +239,12 @@ pub fn set_unknown(all: &mut Vec<Condition>, generation: Option<i64>, at: Timest
 pub fn events(before: &[Condition], after: &[Condition]) -> Vec<EventInfo> {
     let changed = after.iter().filter(|new| {
         let is_same = |old: &Condition| old.type_ == new.type_ && old.reason == new.reason;
-        [TIERED_STORAGE_READY, RESTORED].contains(&new.type_.as_str())
+        [TIERED_STORAGE_READY, BACKED_UP, RESTORED].contains(&new.type_.as_str())
             && new.reason != NOT_REPORTED
             && !before.iter().any(is_same)
     });
     let event = |condition: &Condition| EventInfo {
-        is_warning: [BUCKET_INACCESSIBLE, NOT_RESTORED, OTHER_SOURCE].contains(&&*condition.reason),
+        is_warning: condition.status == "False" && condition.reason != RESTORING,
         reason: condition.reason.clone(),
         note: condition.message.clone(),
     };

@@ -44,6 +44,10 @@ pub fn settings(plan: &ClusterPlan<'_>) -> Vec<(String, String)> {
             source.and_then(|source| source.url.clone()),
         ),
         (
+            "millrace.remote.storage.restore.at",
+            source.and_then(|source| source.at.clone()),
+        ),
+        (
             "millrace.remote.storage.restore.take.over",
             source.map(|source| source.take_over.to_string()),
         ),

@@ -42,6 +42,8 @@ denied! {
     AlterBrokerDemotionsRequest(_, error) => explain!(m::AlterBrokerDemotionsResponse, error);
     AlterBrokerStatesRequest(_, error) => explain!(m::AlterBrokerStatesResponse, error);
     AlterTopicPinRequest(_, error) => explain!(m::AlterTopicPinResponse, error);
+    CreateRestorePointRequest(_, error) => explain!(m::CreateRestorePointResponse, error);
+    DescribeRestorePointsRequest(_, error) => explain!(m::DescribeRestorePointsResponse, error);
     DescribeSavedOffsetsRequest(_, error) => fail!(m::DescribeSavedOffsetsResponse, error);
     UndeleteTopicRequest(_, error) => explain!(m::UndeleteTopicResponse, error);
     DescribeStorageRequest(_, error) => fail!(m::DescribeStorageResponse, error);

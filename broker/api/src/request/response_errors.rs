@@ -47,6 +47,7 @@ error_codes! {
     CreateAclsResponse: results.error_code;
     CreateDelegationTokenResponse: error_code;
     CreatePartitionsResponse: results.error_code;
+    CreateRestorePointResponse: error_code;
     CreateTopicsResponse: topics.error_code;
     DeleteAclsResponse: filter_results.error_code;
     DeleteGroupsResponse: results.error_code;
@@ -67,6 +68,7 @@ error_codes! {
     DescribeMirrorsResponse: partitions.error_code;
     DescribeProducersResponse: topics.partitions.error_code;
     DescribeQuorumResponse: error_code, topics.partitions.error_code;
+    DescribeRestorePointsResponse: error_code;
     DescribeSavedOffsetsResponse: error_code;
     DescribeShareGroupOffsetsResponse: groups.error_code, groups.topics.partitions.error_code;
     DescribeStorageResponse: error_code;

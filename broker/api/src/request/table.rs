@@ -288,4 +288,8 @@ apis! {
         [handler(Delete, Cluster), handler(Delete, Topic)];
     DescribeSavedOffsets: DescribeSavedOffsetsRequest => groups::describe_saved_offsets,
         [request(Describe, Group, group_id), handler(Describe, Topic)];
+    DescribeRestorePoints: DescribeRestorePointsRequest => cluster::describe_restore_points,
+        [request(Describe, Cluster)];
+    CreateRestorePoint: CreateRestorePointRequest => cluster::create_restore_point,
+        [request(Alter, Cluster)];
 }

@@ -11,7 +11,7 @@ use super::verdict::{ClusterReport, MAX_LISTED_PARTITIONS, METADATA_TOPIC};
 use millrace_common::ports::{PeerId, RaftGroupId};
 use millrace_metadata::remote::ClusterRestore;
 use millrace_metadata::{BrokerId, GROUP, MetadataImage, Partition};
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
@@ -62,6 +62,22 @@ pub struct RemoteStorageHealth {
     /// The partitions that serve no clients, because they are being restored from the bucket.
     pub restoring_partitions: usize,
     pub restore: Option<ClusterRestore>,
+    /// `None` unless an active controller with a bucket has reported.
+    pub restore_points: Option<RestorePointHealth>,
+}
+
+/// The restore points in the bucket, by their Unix times. A time is `None` if there is no such
+/// point, or if the bucket could not be listed.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct RestorePointHealth {
+    pub oldest_ms: Option<i64>,
+    pub newest_ms: Option<i64>,
+    pub newest_complete_ms: Option<i64>,
+    /// Whether several intervals have passed without a complete point.
+    pub is_overdue: bool,
+    /// Why there is no newer complete point, if there should be one.
+    pub problem: Option<String>,
 }
 
 #[derive(Debug, Serialize)]
@@ -145,6 +161,7 @@ impl ClusterReport {
         let mut health = RemoteStorageHealth {
             restoring_partitions: restores.map(|restore| restore.pending.len()).sum(),
             restore: image.remote.restore.clone(),
+            restore_points: self.restore_points.clone(),
             ..RemoteStorageHealth::default()
         };
         for (broker, status) in self.remote_storage.iter().cloned() {

@@ -21,7 +21,7 @@ mod tests;
 
 pub(crate) use collect::ReportRequest;
 pub use domains::{DomainLoss, ReplicaPlacement};
-pub use health::{ClusterHealth, UnhealthyPartition};
+pub use health::{ClusterHealth, RestorePointHealth, UnhealthyPartition};
 pub use report::BrokerReport;
 pub use verdict::{AffectedPartition, ClusterReport, PartitionAssignment, RestartImpact};
 
@@ -67,6 +67,7 @@ pub struct ImpactReporter {
     quorum: Arc<Quorum>,
     is_serving: AtomicBool,
     remote_storage: Mutex<Option<Result<(), String>>>,
+    restore_points: Mutex<Option<RestorePointHealth>>,
     /// The local replicas that this process has found lost or has discarded, each with the lowest
     /// peer id that its replacement can have. A report removes those whose replacement votes.
     rebuilding: Mutex<BTreeMap<RaftGroupId, PeerId>>,
@@ -93,6 +94,7 @@ impl ImpactReporter {
             quorum,
             is_serving: AtomicBool::new(false),
             remote_storage: Mutex::default(),
+            restore_points: Mutex::default(),
             rebuilding: Mutex::default(),
             strays: Mutex::default(),
             latest: Arc::default(),
@@ -108,6 +110,11 @@ impl ImpactReporter {
     /// this is not known.
     pub fn set_remote_storage_status(&self, status: Option<Result<(), String>>) {
         *self.remote_storage.lock() = status;
+    }
+
+    /// Records the state of the restore points, which only the active controller knows.
+    pub fn set_restore_point_health(&self, health: Option<RestorePointHealth>) {
+        *self.restore_points.lock() = health;
     }
 
     /// Records the strays that a reconciliation has kept.
@@ -145,6 +152,7 @@ impl ImpactReporter {
             strays: StrayReport::new(&strays, &image, &engine, self.context.me),
             duplicate_ids: self.quorum.duplicate_ids(),
             remote_storage: self.remote_storage.lock().clone(),
+            restore_points: self.restore_points.lock().clone(),
             ..BrokerReport::default()
         };
         if engine.metadata_write_duration() >= STALL_THRESHOLD

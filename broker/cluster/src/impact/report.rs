@@ -24,6 +24,9 @@ pub struct BrokerReport {
     /// storage.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) remote_storage: Option<Result<(), String>>,
+    /// Only the active controller reports the restore points.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) restore_points: Option<super::RestorePointHealth>,
     /// The version of the broker's metadata image.
     pub(super) version: Index,
     pub(super) led: Vec<GroupReport>,

@@ -85,6 +85,7 @@ pub struct ClusterReport {
     pub(super) strays: BTreeMap<BrokerId, StrayReport>,
     pub(super) duplicate_ids: BTreeSet<BrokerId>,
     pub(super) remote_storage: Vec<(BrokerId, Result<(), String>)>,
+    pub(super) restore_points: Option<super::RestorePointHealth>,
     /// For each group, the report from the leader with the highest term.
     pub(super) leaders: HashMap<RaftGroupId, (BrokerId, GroupReport)>,
     unhealthy: HashSet<(RaftGroupId, BrokerId)>,
@@ -107,6 +108,9 @@ impl ClusterReport {
             situation
                 .remote_storage
                 .extend(status.map(|status| (broker, status)));
+            if report.restore_points.is_some() {
+                situation.restore_points.clone_from(&report.restore_points);
+            }
             if report.is_serving {
                 situation.serving.insert(broker);
             } else {

@@ -516,6 +516,18 @@ metrics! {
     REMOTE_DIVERGED: Gauge "millrace_remote_diverged_offsets" []
         "Offsets that a recovery or an unclean election left behind in the bucket, in the \
          partitions that this broker leads. The broker's log says how to restore them.",
+    RESTORE_POINT_AGE: Gauge "millrace_restore_point_age_seconds" []
+        "The age of the newest complete restore point, or the time for which there has been none. \
+         Only the active controller has this series.",
+    RESTORE_POINT_MAX_AGE: Gauge "millrace_restore_point_max_age_seconds" []
+        "The age at which the newest complete restore point is overdue: three times \
+         millrace.remote.storage.backup.interval.ms, and a minute.",
+    RESTORE_POINT_PAUSE: Gauge "millrace_restore_point_commit_pause_seconds" []
+        "How long the last attempt to take a restore point asked the coordinators to pause the \
+         commits of transactions. They resume by themselves after a second.",
+    RESTORE_POINTS_ABANDONED: Counter "millrace_restore_points_abandoned" []
+        "Attempts of this node to take a restore point that have written none, for example because \
+         a leader changed.",
     PROCESS_START: Gauge "process_start_time_seconds" []
         "When the process started, in seconds since the Unix epoch.",
     PROCESS_CPU: Counter "process_cpu_seconds" []

@@ -4,9 +4,11 @@
 //! `markers.rs` finishes prepared transactions, `verify.rs` is the partition leader's side of a
 //! transactional write, and `rpc.rs` carries both between brokers. `strays.rs` finds the partitions
 //! that a rewind of the metadata has forgotten, and `recovery.rs` ends the transactions that a
-//! recovery has left open. `allowances.rs` limits each principal.
+//! recovery has left open. `allowances.rs` limits each principal, and `commit_pause.rs` delays
+//! commits for a restore point.
 
 mod allowances;
+mod commit_pause;
 mod marker_targets;
 mod markers;
 mod recovery;
@@ -14,6 +16,7 @@ mod rpc;
 mod strays;
 mod verify;
 
+pub use commit_pause::{CommitPause, UnmarkedCommit};
 pub use recovery::observe_metadata;
 pub use verify::TransactionalWrite;
 
@@ -62,6 +65,7 @@ pub struct TransactionCoordinators {
     pub(crate) budgets: allowances::TransactionBudgets,
     /// The IDs whose markers are being written. Each channel closes when that is done.
     completing: Mutex<HashMap<Name, watch::Receiver<()>>>,
+    commit_gate: commit_pause::CommitGate,
     strays: strays::StrayCache,
     checks: recovery::Checks,
     stop: CancellationToken,
@@ -95,6 +99,7 @@ impl TransactionCoordinators {
             groups,
             budgets,
             completing: Mutex::default(),
+            commit_gate: commit_pause::CommitGate::default(),
             strays: strays::StrayCache::default(),
             checks: Mutex::default(),
             stop,
@@ -134,10 +139,21 @@ impl TransactionCoordinators {
         step: impl Fn(&mut TransactionStateMachine, &mut Step) -> Result<T, Rejection>,
     ) -> Result<T, Rejection> {
         let deadline = Instant::now() + COMPLETION_WAIT_TIMEOUT;
+        // A commit waits for only one pause, even if the next one follows at once.
+        let mut has_paused = false;
         loop {
             let coordinator = self.coordinator_for(id).await?;
-            let (result, barrier, has_records) = self.submit(&coordinator, &step);
+            let (result, barrier, has_records) =
+                self.submit(&coordinator, |transactions, current| {
+                    current.are_commits_paused = !has_paused && self.commit_gate.is_paused();
+                    step(transactions, current)
+                });
             match result {
+                Err(Rejection::CommitsPaused) => {
+                    self.commit_gate.wait().await;
+                    has_paused = true;
+                    continue;
+                }
                 Err(Rejection::Completing) if self.await_completion(id, deadline).await => continue,
                 Err(Rejection::Completing | Rejection::NeedsProducerId) => return result,
                 Ok(_) | Err(Rejection::Error(_)) => {}
@@ -204,6 +220,9 @@ impl TransactionCoordinators {
                 }
 
                 let result = run(transactions, step);
+                if step.prepared.iter().any(|(_, marker, _)| marker.is_commit) {
+                    self.commit_gate.count_commit();
+                }
                 (
                     result,
                     std::mem::take(&mut step.prepared),

@@ -300,7 +300,7 @@ impl MetadataImage {
             let deletion = Arc::new(deletion.clone());
             self.change_topic(index, &id, |topic| topic.deletion = Some(deletion));
         } else if let Some(topic) = self.topics.remove(index, &id, &mut self.usage) {
-            self.note_remote_deletion(&topic, tenant, record.is_purge);
+            self.note_remote_deletion(index, &topic, tenant, record.is_purge);
         }
         Ok(())
     }
@@ -333,7 +333,7 @@ impl MetadataImage {
 
     fn remove_kept_topic(&mut self, index: Index, id: &Uuid) {
         if let Some(topic) = self.topics.remove(index, id, &mut self.usage) {
-            self.note_remote_deletion(&topic, None, false);
+            self.note_remote_deletion(index, &topic, None, false);
         }
     }
 

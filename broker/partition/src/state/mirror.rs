@@ -26,7 +26,7 @@ const MAX_OPEN_TRANSACTIONS: usize = 10_000;
 /// `delete.retention.ms`, so that a new leader knows roughly how long the mirror has been behind.
 const IDLE_WRITES_PER_DELETE_RETENTION: i64 = 10;
 
-type Prepared = (PreparedCommand<Output>, Option<PendingEntry>);
+pub(super) type Prepared = (PreparedCommand<Output>, Option<PendingEntry>);
 
 impl Partition {
     pub(super) fn prepare_mirror(
@@ -88,7 +88,13 @@ impl Partition {
         // A reversal keeps its epoch, because its clients move on to the promoted side.
         let first_epoch = next.next_first_epoch(tail.leader_epoch, now_ms);
         match change {
-            MirrorChange::Promote { .. } => Ok(self.prepare_promotion(tail, first_epoch, now_ms)),
+            MirrorChange::Promote { .. } => {
+                let kind = EntryKind::Promote {
+                    first_epoch,
+                    time_ms: now_ms,
+                };
+                Ok(self.prepare_abort_markers(tail, kind, now_ms))
+            }
             MirrorChange::Follow { .. } if current.is_none() => Ok(state_entry(
                 tail,
                 MirrorState {
@@ -104,17 +110,18 @@ impl Partition {
     }
 
     /// Aborts the open transactions, because no coordinator in this cluster knows them.
-    fn prepare_promotion(&self, tail: &UncommittedTail, first_epoch: i32, now_ms: i64) -> Prepared {
+    pub(super) fn prepare_abort_markers(
+        &self,
+        tail: &UncommittedTail,
+        kind: EntryKind,
+        now_ms: i64,
+    ) -> Prepared {
         let key = ControlType::Abort.encode_key();
         let value = EndMarker {
             coordinator_epoch: 0,
         }
         .encode();
 
-        let kind = EntryKind::Promote {
-            first_epoch,
-            time_ms: now_ms,
-        };
         let mut header = EntryHeader::without_records(kind, tail.log_end);
         let mut markers = Vec::new();
         for producer_id in tail.in_transaction(&self.committed) {
@@ -138,7 +145,7 @@ impl Partition {
     fn prepare_mirror_append(
         &self,
         tail: &UncommittedTail,
-        mut append: MirrorAppend,
+        append: MirrorAppend,
     ) -> Result<Prepared, MirrorRejection> {
         let state = tail.mirror.as_deref().ok_or(MirrorRejection::NotMirror)?;
         state.check_follows(append.source.topic_id)?;
@@ -162,26 +169,7 @@ impl Partition {
             return Ok(self.prepare_idle_report(tail, state, progress));
         }
         self.check_open_transactions(tail, &append.effects)?;
-
-        // The leader epoch is the only field that differs from the source's batch.
-        let mut rest = &mut append.batches[..];
-        while let Ok((mut batch, after)) = BatchMut::split_first(rest) {
-            batch.set_leader_epoch(tail.leader_epoch);
-            rest = after;
-        }
-
-        let header = EntryHeader {
-            kind: EntryKind::Mirrored(progress),
-            base_offset: tail.log_end,
-            offset_count: append.end - tail.log_end,
-            max_timestamp_ms: append.max_timestamp_ms,
-            append_time_ms: append.lacks_timestamp.then_some(append.now_ms),
-        };
-        Ok(batches_entry(
-            header,
-            append.batches.freeze(),
-            append.effects,
-        ))
+        Ok(mirrored_entry(tail, append, progress))
     }
 
     /// Publishes the source's end, and returns when the mirror was last caught up.
@@ -255,6 +243,29 @@ impl Partition {
         }
         Ok(())
     }
+}
+
+/// Returns the entry that appends batches at the offsets which they already have.
+pub(super) fn mirrored_entry(
+    tail: &UncommittedTail,
+    mut append: MirrorAppend,
+    progress: MirrorProgress,
+) -> Prepared {
+    // The leader epoch is the only field that differs from the source's batch.
+    let mut rest = &mut append.batches[..];
+    while let Ok((mut batch, after)) = BatchMut::split_first(rest) {
+        batch.set_leader_epoch(tail.leader_epoch);
+        rest = after;
+    }
+
+    let header = EntryHeader {
+        kind: EntryKind::Mirrored(progress),
+        base_offset: tail.log_end,
+        offset_count: append.end - tail.log_end,
+        max_timestamp_ms: append.max_timestamp_ms,
+        append_time_ms: append.lacks_timestamp.then_some(append.now_ms),
+    };
+    batches_entry(header, append.batches.freeze(), append.effects)
 }
 
 fn batches_entry(header: EntryHeader, data: Bytes, batches: Vec<BatchEffect>) -> Prepared {

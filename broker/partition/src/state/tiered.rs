@@ -1,10 +1,12 @@
 //! Turns the commands of tiered storage into raft entries.
 
 use super::Partition;
+use super::mirror::{Prepared, mirrored_entry};
 use crate::command::{Output, PartitionRejection, TieredCommand};
+use crate::mirror::check_end;
 use crate::tail::{PendingEntry, UncommittedTail};
 use bytes::Bytes;
-use millrace_common::entry::{EntryHeader, EntryKind};
+use millrace_common::entry::{EntryHeader, EntryKind, MirrorProgress};
 use millrace_common::ids::Offset;
 use millrace_common::ports::PreparedCommand;
 
@@ -15,7 +17,7 @@ impl Partition {
         &self,
         tail: &UncommittedTail,
         command: TieredCommand,
-    ) -> Result<(PreparedCommand<Output>, Option<PendingEntry>), PartitionRejection> {
+    ) -> Result<Prepared, PartitionRejection> {
         let committed = &self.committed;
         let done = Ok((PreparedCommand::Done(Output::Tiered), None));
 
@@ -50,6 +52,28 @@ impl Partition {
                 }
                 let end = restored.manifest.end_offset();
                 (EntryKind::Restore, end, restored.encode())
+            }
+            TieredCommand::AppendRestored(append) => {
+                check_end(append.expected_end, tail.log_end)?;
+                if append.batches.is_empty() {
+                    return done;
+                }
+                // The partition has no mirror state, so only the log start has an effect.
+                let progress = MirrorProgress {
+                    source_epoch: -1,
+                    log_start: append.source.start.min(append.end),
+                    caught_up_ms: -1,
+                    source_end: append.source.end,
+                    needs_verification: false,
+                };
+                return Ok(mirrored_entry(tail, *append, progress));
+            }
+            TieredCommand::EndRestore {
+                expected_end,
+                now_ms,
+            } => {
+                check_end(expected_end, tail.log_end)?;
+                return Ok(self.prepare_abort_markers(tail, EntryKind::EndRestore, now_ms));
             }
         };
 

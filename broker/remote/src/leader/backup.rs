@@ -1,5 +1,5 @@
-//! Backs up the compacted topics that a restore needs: the committed offsets with the start offsets
-//! of share groups, and the topics in `millrace.remote.storage.backup.topics`.
+//! Keeps the newest state of the compacted topics that every recovery needs: the committed offsets
+//! with the start offsets of share groups, and the topics in `millrace.remote.storage.schema.topics`.
 //!
 //! A backup is one object with the partition's committed records, numbered from 0 and without
 //! transactions. A restore can therefore append its batches as they are.
@@ -31,8 +31,11 @@ impl Pass {
         let storage = &*self.storage;
         let is_offsets = self.topic.topic.name == OFFSETS_TOPIC;
         // Offsets change all the time. A schema changes rarely, and records are useless without it.
-        let interval_ms = storage.config.remote_storage_backup_interval_ms;
-        let interval = Duration::from_millis(if is_offsets { interval_ms } else { 0 });
+        let interval = if is_offsets {
+            storage.backup_interval()
+        } else {
+            Duration::ZERO
+        };
 
         // Offsets come from the coordinator, which leaves out those of open transactions. One
         // group's open transaction therefore need not delay the backup of the other groups.

@@ -27,6 +27,9 @@ const STREAMED_COPY_PERMITS: u32 = 4;
 /// The limits on all copies of one broker.
 pub(super) struct CopyLimits {
     pub partitions: Semaphore,
+    /// Compacted partitions have their own queue. Applications cannot start without their state,
+    /// and a source cluster that is running soon replaces their chains.
+    pub compacted_partitions: Semaphore,
     objects: Semaphore,
     /// Held by the one copy that is waiting for the rate limits.
     throttle_turn: Mutex<()>,
@@ -36,6 +39,7 @@ impl Default for CopyLimits {
     fn default() -> CopyLimits {
         CopyLimits {
             partitions: Semaphore::new(MAX_CONCURRENT_PARTITIONS),
+            compacted_partitions: Semaphore::new(MAX_CONCURRENT_PARTITIONS),
             objects: Semaphore::new(MAX_CONCURRENT_COPIES),
             throttle_turn: Mutex::default(),
         }

@@ -77,9 +77,22 @@ impl Pass {
         self.sweep_if_due().await
     }
 
+    /// Returns the sequence number from which restore points may need the partition's objects. The
+    /// user's request to delete all objects overrides them.
+    fn first_sequence_of_points(&self) -> u64 {
+        if !self.topic.config.tiering.is_enabled && !self.manifest().has_objects() {
+            return u64::MAX;
+        }
+        let kept = self.storage.points.kept().unwrap_or_default();
+        let oldest = kept.oldest_backup(self.topic.topic.id, self.index);
+        oldest.map_or(0, |backup| backup.first_tiered_sequence)
+    }
+
     pub(super) async fn sweep_if_due(&self) -> Result<(), TaskError> {
         let committed = self.handle.view().manifest();
-        let first_sequence = committed.map_or(0, |manifest| manifest.first_sequence);
+        let needed_from = self.first_sequence_of_points();
+        let first_sequence =
+            committed.map_or(0, |manifest| manifest.first_sequence.min(needed_from));
         let (is_full, has_expired) = {
             let state = self.state.lock();
             let is_full = state.full_sweep_at.is_none_or(|at| at <= Instant::now());
@@ -117,10 +130,11 @@ impl Pass {
         }
 
         let footers = self.storage.footers.of(&manifest.directory);
-        let deletable = sweep::deletable(&footers, &manifest, self.term, &listed).await;
+        let mut deletable = sweep::deletable(&footers, &manifest, self.term, &listed).await;
+        deletable.retain(|name| !(needed_from..manifest.first_sequence).contains(&name.sequence));
         let count = bucket.delete(&manifest.directory, deletable).await?;
         stats::add(&self.storage.stats.deleted_objects, count);
-        self.state.lock().swept_to = manifest.first_sequence;
+        self.state.lock().swept_to = manifest.first_sequence.min(needed_from);
 
         if is_full {
             // The report comes last, so that an unreadable object cannot stop the deletions.

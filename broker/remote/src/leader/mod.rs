@@ -6,19 +6,26 @@
 //!
 //! - `upload` uploads records, and commits each object.
 //! - `deletion` enforces retention on the objects, and deletes those that are no longer needed.
-//! - `backup` copies small compacted topics whole.
+//! - `backup` copies the committed offsets and the schemas whole, whenever they have changed.
+//! - `point` uploads the partition for a restore point, and `chain` maintains the objects for that.
 //! - `restore` fills a new partition from the bucket, and `copy` copies its objects.
+//!   `restore_point` appends the records of a restore point.
 
 mod backup;
+mod chain;
 mod copy;
 mod deletion;
+mod point;
 mod restore;
+mod restore_point;
 mod upload;
 
 pub(crate) use backup::push_records;
 
 use crate::RemoteStorage;
 use crate::error::TaskError;
+use crate::points::{Cut, is_backed_up};
+use chain::ChainState;
 use copy::CopyLimits;
 use millrace_cluster::reconcile::HostedTopic;
 use millrace_common::ids::Offset;
@@ -32,6 +39,7 @@ use millrace_raft::RaftError;
 use millrace_replica::PartitionHandle;
 use millrace_tiered::Manifest;
 use parking_lot::Mutex;
+use point::UploadedGroups;
 use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -71,6 +79,8 @@ struct PartitionState {
     backed_up: Option<(Offset, Instant)>,
     /// The share groups in the last backup of a partition of the offsets topic.
     backed_up_share_groups: Vec<ShareGroupBackup>,
+    chains: ChainState,
+    uploaded_groups: Option<UploadedGroups>,
     /// The number of offsets in diverged logs, as of the last full sweep.
     diverged_offsets: u64,
     problem: Option<String>,
@@ -168,15 +178,22 @@ impl RemoteStorage {
         let mut states = StatesByTerm::new();
         let mut totals = LeaderTotals::default();
         let mut problems = (None, 0);
+        let config = self.current_config();
         let hosted = self.replicas.hosted();
         for topic in hosted.stored() {
-            let uses_bucket = self.uses_bucket(topic);
+            let uses_bucket = topic.topic.remote.is_some() || is_backed_up(&config, &topic.topic);
             for (index, handle) in (0..).zip(&topic.partitions) {
                 tokio::task::coop::consume_budget().await;
                 let Some(handle) = handle else { continue };
                 let positions = handle.positions();
                 // Metadata that was restored may not know that a partition has objects.
-                let has_work = uses_bucket || positions.tiered_end > Offset(0);
+                let has_work = uses_bucket
+                    || positions.tiered_end > Offset(0)
+                    || self
+                        .points
+                        .participant
+                        .pending_cut(handle.group())
+                        .is_some();
                 if !has_work || !positions.is_serving_leader() || handle.is_offline() {
                     continue;
                 }
@@ -224,15 +241,11 @@ impl RemoteStorage {
         states
     }
 
-    fn uses_bucket(&self, topic: &HostedTopic) -> bool {
-        topic.config.tiering.is_enabled || topic.topic.remote.is_some() || self.backs_up(topic)
-    }
-
-    fn backs_up(&self, topic: &HostedTopic) -> bool {
+    /// Returns true for the topics that are also copied whole, apart from any restore point.
+    fn backs_up_whole(&self, topic: &HostedTopic) -> bool {
         let name = &topic.topic.name;
-        let listed = &self.config.remote_storage_backup_topics;
         let is_compacted = topic.config.cleanup_policy.compacts && !topic.config.tiering.is_enabled;
-        is_compacted && (name == OFFSETS_TOPIC || listed.contains(name))
+        is_compacted && (name == OFFSETS_TOPIC || self.config.is_schema_topic(name))
     }
 }
 
@@ -241,16 +254,72 @@ impl Pass {
         // A future that is boxed only while it runs keeps the many waiting passes small.
         let result = if self.topic.topic.is_restoring(self.index as i32) {
             Box::pin(self.restore()).await
-        } else if self.storage.backs_up(&self.topic) {
-            Box::pin(self.back_up()).await
         } else {
             tokio::select! {
-                result = self.tier() => result,
+                result = self.maintain() => result,
                 () = self.keep_measuring() => Err(TaskError::Interrupted),
             }
         };
         self.report(result);
         self.state.lock().is_running = false;
+
+        // The scan for a restore point has skipped the partitions whose passes were running.
+        if self.pending_cut().is_some() {
+            self.storage.leaders.scan_request.notify_one();
+        }
+    }
+
+    fn pending_cut(&self) -> Option<Arc<Cut>> {
+        let cut = self
+            .storage
+            .points
+            .participant
+            .pending_cut(self.handle.group());
+        cut.filter(|cut| cut.term == self.term)
+    }
+
+    /// Runs each step even if an earlier one fails.
+    async fn maintain(&self) -> Result<(), TaskError> {
+        // A cut is looked up first, so that the copy of the schemas is newer than all of its point's
+        // records. Tiered objects come before the chain, which then needs only the remainder.
+        let cut = self.pending_cut();
+        let is_whole = self.storage.backs_up_whole(&self.topic);
+        let mut result = if is_whole {
+            Box::pin(self.back_up()).await
+        } else if self.may_have_tiered_objects() {
+            self.tier().await
+        } else {
+            Ok(())
+        };
+
+        if let Some(cut) = cut {
+            let backup = match &result {
+                Err(error) if is_whole => Err(TaskError::other(error)),
+                _ => Box::pin(self.back_up_for_point(&cut)).await,
+            };
+            let outcome = backup.as_ref().cloned().map_err(ToString::to_string);
+            self.storage.points.participant.finish(&cut, outcome);
+
+            // The restore point reports the other failures, most of which its next attempt avoids.
+            if let Err(error @ TaskError::Store(_)) = backup {
+                result = result.and(Err(error));
+            }
+        }
+
+        let Some(kept) = self.storage.points.kept() else {
+            return result;
+        };
+        if self.is_backed_up() && !self.withholds_local_records() && !self.topic.topic.is_internal()
+        {
+            result = result.and(Box::pin(self.advance_chain(&kept)).await);
+        }
+        result.and(Box::pin(self.sweep_chain(&kept)).await)
+    }
+
+    fn may_have_tiered_objects(&self) -> bool {
+        self.topic.config.tiering.is_enabled
+            || self.topic.topic.objects_directory().is_some()
+            || self.handle.positions().tiered_end > Offset(0)
     }
 
     /// Logs a failure, and updates the partition's problem in the cluster's status.
@@ -335,19 +404,42 @@ impl Pass {
         )
     }
 
-    /// Returns the partition's directory, after recording in the metadata that the topic has one.
+    fn recorded_topic_directory(&self) -> Option<String> {
+        let image = self.storage.metadata.image();
+        let remote = image.stored_topic(&self.topic.topic.id)?.remote.as_ref()?;
+        Some(remote.directory.clone())
+    }
+
+    /// Returns the directory of the partition's tiered objects or whole backups.
     async fn directory(&self) -> Result<String, TaskError> {
         if self.recorded_directory().is_none() {
-            let id = self.topic.topic.id.as_bytes().to_vec();
-            let change = RemoteChange::TopicDirectory(id);
-            let changed = self.storage.change_metadata(change).await;
-            let image = self.storage.metadata.image();
-            // It is no failure if the topic has just been deleted.
-            if image.stored_topic(&self.topic.topic.id).is_some() {
-                changed?;
-            }
+            self.record_directory(RemoteChange::TopicDirectory).await?;
         }
         self.recorded_directory().ok_or(TaskError::Interrupted)
+    }
+
+    /// Returns the topic's directory, in which the partition's chain has one of its own.
+    async fn topic_directory(&self) -> Result<String, TaskError> {
+        if self.recorded_topic_directory().is_none() {
+            self.record_directory(RemoteChange::BackupDirectory).await?;
+        }
+        self.recorded_topic_directory()
+            .ok_or(TaskError::Interrupted)
+    }
+
+    /// Records in the metadata that the topic has a directory. That must precede its first upload.
+    async fn record_directory(&self, change: fn(Vec<u8>) -> RemoteChange) -> Result<(), TaskError> {
+        let id = self.topic.topic.id;
+        let changed = self
+            .storage
+            .change_metadata(change(id.as_bytes().to_vec()))
+            .await;
+
+        // It is no failure if the topic has just been deleted.
+        match self.storage.metadata.image().stored_topic(&id) {
+            Some(_) => changed,
+            None => Ok(()),
+        }
     }
 
     async fn submit(&self, command: TieredCommand) -> Result<(), TaskError> {
@@ -384,6 +476,6 @@ pub(crate) fn current_manifest(
 }
 
 fn recorded_directory(image: &MetadataImage, topic: &Topic, index: u32) -> Option<String> {
-    let remote = image.stored_topic(&topic.id)?.remote.as_ref()?;
-    Some(format!("{}/{index}", remote.directory))
+    let directory = image.stored_topic(&topic.id)?.objects_directory()?;
+    Some(format!("{directory}/{index}"))
 }

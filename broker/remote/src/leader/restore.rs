@@ -28,31 +28,21 @@ impl Pass {
             return Ok(());
         };
 
-        let name = restore
-            .pending
-            .get(&self.index)
-            .and_then(|name| ObjectName::parse(name))
-            .ok_or_else(|| TaskError::other("the metadata names no valid object"))?;
-        let directory = self.directory().await?;
-
         // Every consumer needs the offsets and the schemas, so they do not queue behind the copies.
-        let permit = if restore.is_backup {
-            storage.leaders.store_tasks.acquire().await
+        let queue = if restore.is_backup {
+            &storage.leaders.store_tasks
+        } else if self.topic.config.cleanup_policy.compacts {
+            &storage.leaders.copies.compacted_partitions
         } else {
-            storage.leaders.copies.partitions.acquire().await
+            &storage.leaders.copies.partitions
         };
-        let is_empty = self.positions()?.high_watermark == Offset(0);
-        if restore.is_backup {
-            self.append_backup(&directory, name).await?;
-        } else if is_empty {
-            let (footer, log_start) = if restore.source_url.is_empty() {
-                (storage.bucket.footer(&directory, name).await?, Offset(0))
-            } else {
-                self.copy_log(restore, name, &directory).await?
-            };
-            let restored = RestoredLog::new(&footer, directory, log_start);
-            let command = TieredCommand::Restore(restored.into());
-            self.handle.submit_tiered(command).await?;
+        let permit = queue.acquire().await;
+        if let Some(point) = &restore.point
+            && let Some(backup) = point.partitions.get(&self.index)
+        {
+            self.restore_from_point(restore, point, backup).await?;
+        } else {
+            self.restore_from_object(restore).await?;
         }
         drop(permit);
 
@@ -63,6 +53,46 @@ impl Pass {
         storage
             .change_metadata(RemoteChange::PartitionsRestored(restored))
             .await
+    }
+
+    async fn restore_from_object(&self, restore: &TopicRestore) -> Result<(), TaskError> {
+        let name = restore
+            .pending
+            .get(&self.index)
+            .and_then(|name| ObjectName::parse(name))
+            .ok_or_else(|| TaskError::other("the metadata names no valid object"))?;
+
+        if restore.is_backup {
+            self.append_backup(&self.directory().await?, name).await
+        } else {
+            self.continue_log(restore, name, Offset(0)).await
+        }
+    }
+
+    /// Makes the partition continue the log that ends with the object `newest`, unless it has
+    /// records already. The log starts no earlier than at `log_start`.
+    pub(super) async fn continue_log(
+        &self,
+        restore: &TopicRestore,
+        newest: ObjectName,
+        log_start: Offset,
+    ) -> Result<(), TaskError> {
+        if self.positions()?.high_watermark > Offset(0) {
+            return Ok(());
+        }
+        let directory = self.directory().await?;
+        let (footer, deleted_to) = if restore.source_url.is_empty() {
+            (
+                self.storage.bucket.footer(&directory, newest).await?,
+                Offset(0),
+            )
+        } else {
+            self.copy_log(restore, newest, &directory).await?
+        };
+
+        let restored = RestoredLog::new(&footer, directory, log_start.max(deleted_to));
+        let command = TieredCommand::Restore(restored.into());
+        Ok(self.handle.submit_tiered(command).await?)
     }
 
     /// Copies the log that ends with the object `newest` from the source cluster. Returns its
@@ -94,8 +124,8 @@ impl Pass {
             copied => copied,
         };
         let footer = match footer {
-            // The object has expired, so the restore ends with a later one.
-            Err(error) if error.is_damage() => current_footer().await?,
+            // The object has expired, so the restore ends with a later one, unless it has a fixed end.
+            Err(error) if error.is_damage() && restore.point.is_none() => current_footer().await?,
             footer => footer?,
         };
 

@@ -6,6 +6,7 @@
 use super::Pass;
 use crate::blocking;
 use crate::error::TaskError;
+use crate::upload::UPLOAD_HOLDER;
 use futures_util::TryStreamExt as _;
 use millrace_common::ids::Offset;
 use millrace_partition::TieredCommand;
@@ -149,11 +150,18 @@ impl Pass {
             return Ok(UploadPlan::default());
         }
 
+        let limit = self
+            .storage
+            .points
+            .participant
+            .tiered_limit(self.handle.group());
+        let last_stable = limit.map_or(positions.last_stable, |end| end.min(positions.last_stable));
+
         let _permit = self.storage.leaders.measurements.acquire().await;
         let handle = self.handle.clone();
         let measured = blocking(move || {
             let eligible_end = handle.end_of_copy_lag(from..positions.high_watermark, now_ms)?;
-            let stable_end = eligible_end.min(positions.last_stable);
+            let stable_end = eligible_end.min(last_stable);
             let [pending, eligible, stable] = [positions.high_watermark, eligible_end, stable_end]
                 .map(|end| handle.estimate_bytes(from..end));
             Ok::<_, millrace_replica::ReadError>((stable_end, pending?, eligible?, stable?))
@@ -192,7 +200,7 @@ impl Pass {
         self.directory().await?;
         // The estimate assumes that the records of a sealed run have the same size.
         let max_bytes = object_bytes.min(2 * plan.estimated_bytes + BLOCK_BYTES);
-        let memory = storage.reserve_for_upload(max_bytes).await;
+        let memory = storage.reserve_for_upload(UPLOAD_HOLDER, max_bytes).await;
         if !self.can_upload() {
             return Err(TaskError::Interrupted);
         }

@@ -7,7 +7,7 @@
 //! default skip to the end, so its offset is raised to the log start.
 
 use super::source::Source;
-use super::survey::{RestorePoint, TopicSurvey};
+use super::survey::{SurveyedPartition, TopicSurvey};
 use super::{RestoreReport, RestoreRequest};
 use crate::RemoteStorage;
 use crate::error::TaskError;
@@ -50,12 +50,11 @@ impl RemoteStorage {
             }
         }
 
-        let source_directory = offsets.topic.directory.clone().unwrap_or_default();
         let mut groups = BTreeSet::new();
         let mut lowered = 0;
-        for (index, mut point) in std::mem::take(&mut offsets.points) {
-            let directory = format!("{source_directory}/{index}");
-            let mut records = match read_backup(source, &directory, &point).await {
+        let mut raised = 0;
+        for (index, mut backup) in std::mem::take(&mut offsets.partitions) {
+            let mut records = match read_backup(source, &backup).await {
                 Err(TaskError::Store(error)) if error.is_damage() => {
                     offsets.gaps.push(format!("some groups' offsets: {error}"));
                     continue;
@@ -80,6 +79,11 @@ impl RemoteStorage {
                     lowered += 1;
                 } else if (0..restored.start).contains(&value.offset) {
                     (value.offset, value.leader_epoch) = (restored.start, -1);
+                    raised += 1;
+                }
+                // The records of a restore point get the leader epochs of the new cluster.
+                if survey.point_ms.is_some() {
+                    value.leader_epoch = -1;
                 }
                 value.topic_id = self.restored_id(survey.topic.id);
                 // The group has no members now, so its offsets would otherwise expire at once.
@@ -94,13 +98,13 @@ impl RemoteStorage {
 
             if !request.is_dry_run {
                 let directory = format!("{}/{index}", image.remote.topic_directory(id));
-                let sequence = point.object.sequence;
-                let term = point.object.term();
+                let sequence = backup.object.sequence;
+                let term = backup.object.term();
                 let mut upload = self.begin_backup(&directory, sequence, term, None).await;
                 push_records(&mut upload, records).await?;
-                point.object = upload.finish(Vec::new()).await?.entry().object;
+                backup.object = upload.finish(Vec::new()).await?.entry().object;
             }
-            offsets.points.insert(index, point);
+            offsets.partitions.insert(index, backup);
         }
 
         report.restored.push(format!(
@@ -108,19 +112,27 @@ impl RemoteStorage {
              restored records",
             groups.len()
         ));
-        let note = "offsets that were committed after their last backup, so groups may read \
-                    records again, and the newest groups start at their auto.offset.reset";
-        report.notes.push(note.to_owned());
+        if raised > 0 {
+            report.gaps.push(format!(
+                "the next records for {raised} of those offsets, which had expired or were deleted; \
+                 their groups continue at the oldest record"
+            ));
+        }
+        if report.point_ms.is_none() {
+            let note = "offsets that were committed after their last backup, so groups may read \
+                        records again, and the newest groups start at their auto.offset.reset";
+            report.notes.push(note.to_owned());
+        }
         Ok(())
     }
 }
 
 async fn read_backup(
     source: &Source,
-    directory: &str,
-    point: &RestorePoint,
+    backup: &SurveyedPartition,
 ) -> Result<Vec<GroupRecord>, TaskError> {
-    let footer = source.bucket.footer(directory, point.object).await?;
+    let directory = &backup.directory;
+    let footer = source.bucket.footer(directory, backup.object).await?;
     let mut decoded = Vec::new();
     for location in Vec::from_iter(footer.blocks()) {
         let block = source.bucket.block(directory, &footer, &location).await?;

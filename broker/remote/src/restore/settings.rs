@@ -17,13 +17,15 @@ use std::collections::BTreeMap;
 const ITEMS_PER_COMMAND: usize = 200;
 
 impl RemoteStorage {
+    /// Takes the ACLs and the users from `newest`, and the quotas and configs from `source`.
     pub(super) async fn restore_settings(
         &self,
+        newest: &MetadataImage,
         source: &MetadataImage,
         request: &RestoreRequest,
         report: &mut RestoreReport,
     ) -> Result<(), TaskError> {
-        let (required, optional) = commands(source, &self.metadata.image(), report);
+        let (required, optional) = commands(newest, source, &self.metadata.image(), report);
         if request.is_dry_run {
             return Ok(());
         }
@@ -46,22 +48,23 @@ impl RemoteStorage {
 
 /// Returns the commands that must succeed, and those whose rejection is only reported.
 fn commands(
+    newest: &MetadataImage,
     source: &MetadataImage,
     own: &MetadataImage,
     report: &mut RestoreReport,
 ) -> (Vec<MetadataCommand>, Vec<MetadataCommand>) {
     // The old cluster's producers may still be running, with IDs that are newer than the backup.
     let next_producer_id =
-        first_producer_id_after(source.next_producer_id, now_ms().unsigned_abs());
+        first_producer_id_after(newest.next_producer_id, now_ms().unsigned_abs());
     let mut required = vec![MetadataCommand::SkipProducerIds(next_producer_id)];
 
-    let acls = Vec::from_iter(source.acls.matching(&AclFilter::default()));
+    let acls = Vec::from_iter(newest.acls.matching(&AclFilter::default()));
     let chunks = acls.chunks(ITEMS_PER_COMMAND);
     required.extend(chunks.map(|acls| MetadataCommand::CreateAcls(acls.to_vec())));
 
     // A user with a new password must not also get the old one for another mechanism.
     let own_users = Vec::from_iter(own.scram.iter().map(|credential| &credential.user));
-    let credentials = source
+    let credentials = newest
         .scram
         .iter()
         .filter(|it| own_users.binary_search(&&it.user).is_err());
@@ -70,7 +73,7 @@ fn commands(
     required.extend(by_user.chunks(ITEMS_PER_COMMAND).map(|users| {
         MetadataCommand::ChangeScram(ScramChanged {
             upserted: users.concat(),
-            decoy_secret: source.scram.decoy_secret().to_vec(),
+            decoy_secret: newest.scram.decoy_secret().to_vec(),
             ..ScramChanged::default()
         })
     }));

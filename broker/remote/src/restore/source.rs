@@ -20,7 +20,7 @@ const MISSED_CHECKS_BEFORE_TAKEOVER: u32 = 3;
 
 pub(super) struct Source {
     pub bucket: Bucket,
-    directory: String,
+    pub directory: String,
     /// The log indexes of the metadata backups, newest first.
     backups: Vec<Index>,
     /// See [`RestoreRequest::url`].
@@ -43,8 +43,9 @@ impl Source {
 
         let own = storage.cluster_directory().await?;
         let mut all = bucket.subdirectories("").await?;
-        all.retain(|directory| request.topic.is_some() || *directory != own);
-        let is_own_topic = request.topic.is_some() && request.url.is_none();
+        let is_whole_cluster = request.topics.is_empty();
+        all.retain(|directory| !is_whole_cluster || *directory != own);
+        let is_own_topic = !is_whole_cluster && request.url.is_none();
         let wanted = request.cluster.as_ref().or(is_own_topic.then_some(&own));
         let matches = |directory: &&String| {
             let id = directory.rsplit_once('.').map(|(id, _)| id);

@@ -9,13 +9,13 @@ use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use millrace_common::ports::Term;
 use millrace_metadata::remote::DeletedRemoteTopic;
 use millrace_metadata::{MetadataImage, Topic};
-use millrace_tiered::{Footer, ObjectName};
+use millrace_tiered::{Footer, ObjectName, PartitionBackup};
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::ops::Range;
 use uuid::Uuid;
 
 /// How many topics are surveyed at once, and how many partitions of each.
-const CONCURRENT_SURVEYS: usize = 6;
+pub(super) const CONCURRENT_SURVEYS: usize = 6;
 
 /// A topic as the other cluster's metadata describes it.
 pub(super) struct SourceTopic {
@@ -67,10 +67,12 @@ impl SourceTopic {
     }
 }
 
-/// The part of a partition's newest footer that a restore needs.
+/// The objects from which a partition is restored.
 #[derive(Clone)]
-pub(super) struct RestorePoint {
+pub(super) struct SurveyedPartition {
+    /// The newest object, and its directory.
     pub object: ObjectName,
+    pub directory: String,
     pub offsets: Range<i64>,
     pub bytes: u64,
     pub newest_record_ms: Option<i64>,
@@ -79,29 +81,32 @@ pub(super) struct RestorePoint {
     pub is_diverged: bool,
     /// The highest term of any object in the partition's directory.
     pub term: Term,
+    /// Present if the partition's leader restores it from a restore point, and not from `object`.
+    pub in_point: Option<PartitionBackup>,
 }
 
 pub(super) struct TopicSurvey {
     pub topic: SourceTopic,
     /// The partitions that have objects.
-    pub points: BTreeMap<u32, RestorePoint>,
+    pub partitions: BTreeMap<u32, SurveyedPartition>,
+    /// The time of the restore point that they are from, if any.
+    pub point_ms: Option<i64>,
     pub gaps: Vec<String>,
 }
 
-pub(super) async fn take_all(
-    source: &Source,
-    topics: Vec<SourceTopic>,
-) -> Result<Vec<TopicSurvey>, StoreError> {
-    stream::iter(topics)
-        .map(|topic| TopicSurvey::take(source, topic))
-        .buffered(CONCURRENT_SURVEYS)
-        .try_collect()
-        .await
-}
-
 impl TopicSurvey {
+    pub fn empty(topic: SourceTopic) -> TopicSurvey {
+        TopicSurvey {
+            topic,
+            partitions: BTreeMap::new(),
+            point_ms: None,
+            gaps: Vec::new(),
+        }
+    }
+
+    /// Finds the newest object of each partition.
     pub async fn take(source: &Source, mut topic: SourceTopic) -> Result<TopicSurvey, StoreError> {
-        let mut points = BTreeMap::new();
+        let mut found = BTreeMap::new();
         let mut gaps = Vec::new();
         if let Some(directory) = &topic.directory {
             // The metadata lacks the partitions that were added after its backup, or that a
@@ -121,12 +126,12 @@ impl TopicSurvey {
 
             let surveys = stream::iter(0..topic.partitions).map(|index| async move {
                 let directory = format!("{directory}/{index}");
-                let found = survey_partition(source, options, directory).await?;
-                Ok::<_, StoreError>((index, found))
+                let surveyed = survey_partition(source, options, directory).await?;
+                Ok::<_, StoreError>((index, surveyed))
             });
             let mut surveys = std::pin::pin!(surveys.buffered(CONCURRENT_SURVEYS));
-            while let Some((index, (point, missing))) = surveys.try_next().await? {
-                points.extend(point.map(|point| (index, point)));
+            while let Some((index, (partition, missing))) = surveys.try_next().await? {
+                found.extend(partition.map(|partition| (index, partition)));
                 let describe = |gap| format!("partition {}-{index}: {gap}", topic.name);
                 gaps.extend(missing.into_iter().map(describe));
             }
@@ -134,7 +139,7 @@ impl TopicSurvey {
 
         // This is no error, because only the next upload records a recovery in the bucket.
         if let Some(number) = source.before_recovery
-            && !points.values().any(|point| point.is_diverged)
+            && !found.values().any(|partition| partition.is_diverged)
         {
             gaps.push(format!(
                 "topic {}: no partition has a separate log for --before-recovery={number}, so each \
@@ -149,7 +154,7 @@ impl TopicSurvey {
             .directory
             .as_ref()
             .filter(|directory| !source.contains(directory));
-        if let Some(directory) = inherited.filter(|_| points.is_empty()) {
+        if let Some(directory) = inherited.filter(|_| found.is_empty()) {
             gaps.push(format!(
                 "topic {}: its objects belong in {}, the directory of an earlier cluster",
                 topic.name,
@@ -165,24 +170,29 @@ impl TopicSurvey {
 
         Ok(TopicSurvey {
             topic,
-            points,
+            partitions: found,
+            point_ms: None,
             gaps,
         })
     }
 
     pub fn is_empty(&self) -> bool {
-        self.points.is_empty()
+        self.partitions.is_empty()
     }
 
     pub fn is_backup(&self) -> bool {
-        self.points.values().any(|point| point.is_backup)
+        self.partitions
+            .values()
+            .any(|partition| partition.is_backup)
     }
 
     /// Returns the offsets of the old log that a restored partition has. A backup does not keep its
     /// offsets, so consumers must read it from the start.
     pub fn restored_offsets(&self, partition: u32) -> Range<i64> {
-        let point = self.points.get(&partition).filter(|it| !it.is_backup);
-        point.map_or(0..0, |point| point.offsets.clone())
+        match self.partitions.get(&partition) {
+            Some(surveyed) if !surveyed.is_backup => surveyed.offsets.clone(),
+            _ => 0..0,
+        }
     }
 }
 
@@ -197,7 +207,7 @@ async fn survey_partition(
     source: &Source,
     topic_options: &str,
     directory: String,
-) -> Result<(Option<RestorePoint>, Vec<String>), StoreError> {
+) -> Result<(Option<SurveyedPartition>, Vec<String>), StoreError> {
     let bucket = &source.bucket;
     let names: Vec<_> = bucket.list_objects(&directory).try_collect().await?;
     let mut gaps = Vec::new();
@@ -240,8 +250,10 @@ async fn survey_partition(
     }
 
     let newest_ms = manifest.entries.iter().map(|it| it.retention_time_ms).max();
-    let point = RestorePoint {
+    let surveyed = SurveyedPartition {
         object: footer.entry().object,
+        directory,
+        in_point: None,
         offsets: log_start..manifest.end_offset().0,
         bytes: manifest.stored_bytes(),
         newest_record_ms: newest_ms.filter(|ms| *ms >= 0),
@@ -253,17 +265,20 @@ async fn survey_partition(
             .max()
             .unwrap_or(Term::ZERO),
     };
-    Ok((Some(point), gaps))
+    Ok((Some(surveyed), gaps))
 }
 
-struct MissingObjects {
+pub(super) struct MissingObjects {
     /// The lowest sequence number without an object.
     first: u64,
-    count: u64,
+    pub count: u64,
 }
 
 /// Finds the sequence numbers in `needed` that none of `objects` has.
-fn find_missing(objects: &HashSet<ObjectName>, needed: Range<u64>) -> Option<MissingObjects> {
+pub(super) fn find_missing(
+    objects: &HashSet<ObjectName>,
+    needed: Range<u64>,
+) -> Option<MissingObjects> {
     let present: BTreeSet<u64> = objects
         .iter()
         .filter(|name| needed.contains(&name.sequence))

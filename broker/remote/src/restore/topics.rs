@@ -8,7 +8,7 @@ use crate::bucket::object_key;
 use crate::error::TaskError;
 use millrace_common::ports::Term;
 use millrace_coordinator::OFFSETS_TOPIC;
-use millrace_metadata::remote::{RemoteTopic, TopicRestore};
+use millrace_metadata::remote::{ENABLE_CONFIG, PointRestore, RemoteTopic, TopicRestore};
 use millrace_metadata::{MetadataCommand, MetadataImage, NewTopic, Placement, first_term_after};
 use millrace_process::clock::now_ms;
 use millrace_raft::RaftError;
@@ -17,6 +17,8 @@ use uuid::Uuid;
 /// The metadata change that creates a topic names an object for each partition, and has a size
 /// limit.
 const MAX_RESTORED_PARTITIONS: usize = 50_000;
+
+const MIRROR_CONFIG: &str = "millrace.mirror";
 
 /// Returns the number of brokers that accept new replicas.
 pub(super) fn broker_count(image: &MetadataImage) -> usize {
@@ -74,7 +76,7 @@ impl RemoteStorage {
     ) -> Result<(), TaskError> {
         let topic = &survey.topic;
         let image = self.metadata.image();
-        if survey.points.len() > MAX_RESTORED_PARTITIONS {
+        if survey.partitions.len() > MAX_RESTORED_PARTITIONS {
             report.gaps.push(format!(
                 "topic {}, which has more than {MAX_RESTORED_PARTITIONS} partitions in the bucket",
                 topic.name
@@ -91,8 +93,8 @@ impl RemoteStorage {
             configs: topic.configs.clone(),
         };
         // A backup may be older than the setting. Without it, retention would ignore the objects.
-        if !survey.is_empty() && !survey.is_backup() {
-            let enable = ("remote.storage.enable".to_owned(), "true".to_owned());
+        if !survey.is_empty() && !survey.is_backup() && survey.point_ms.is_none() {
+            let enable = (ENABLE_CONFIG.to_owned(), "true".to_owned());
             new.configs.extend([enable]);
         }
 
@@ -144,26 +146,39 @@ impl RemoteStorage {
     ) -> Result<RemoteTopic, TaskError> {
         let source_directory = survey.topic.directory.clone().unwrap_or_default();
         let mut directory = self.metadata.image().remote.topic_directory(id);
-        let points = || survey.points.iter();
-        let term = points()
-            .map(|(_, point)| point.term)
-            .max()
-            .unwrap_or(Term::ZERO);
+        let terms = survey.partitions.values().map(|partition| partition.term);
+        let term = terms.fold(Term::ZERO, Term::max);
+
         let mut restore = TopicRestore {
             is_backup: survey.is_backup(),
-            pending: points()
-                .map(|(index, point)| (*index, point.object.to_string()))
-                .collect(),
             ..TopicRestore::default()
         };
+        let mut point = PointRestore {
+            cluster_directory: source.directory.clone(),
+            time_ms: survey.point_ms.unwrap_or_default(),
+            topic_id: survey.topic.id.as_bytes().to_vec(),
+            skips_damaged: request.skips_damaged,
+            ..PointRestore::default()
+        };
+        for (index, partition) in &survey.partitions {
+            if let Some(backup) = &partition.in_point {
+                point.partitions.insert(*index, backup.clone());
+                restore.pending.insert(*index, String::new());
+            } else {
+                restore.pending.insert(*index, partition.object.to_string());
+            }
+        }
+        if !point.partitions.is_empty() {
+            restore.point = Some(point);
+        }
 
         if survey.topic.name == OFFSETS_TOPIC {
             // `adjust_offsets` has written the objects.
         } else if restore.is_backup {
             // A cluster that is alive soon replaces its backups, so they are copied at once.
-            for (index, point) in points() {
-                let [from, to] = [&source_directory, &directory]
-                    .map(|directory| object_key(&format!("{directory}/{index}"), point.object));
+            for (index, partition) in &survey.partitions {
+                let from = object_key(&partition.directory, partition.object);
+                let to = object_key(&format!("{directory}/{index}"), partition.object);
                 self.bucket.copy(&source.bucket, &from, &to).await?;
             }
         } else if request.takes_over {
@@ -173,8 +188,14 @@ impl RemoteStorage {
             restore.source_directory = source_directory;
         }
 
+        let is_tiered = survey
+            .topic
+            .configs
+            .get(ENABLE_CONFIG)
+            .is_some_and(|value| value == "true");
         Ok(RemoteTopic {
             directory,
+            is_only_for_points: restore.point.is_some() && !is_tiered,
             restore: Some(restore),
             first_term: first_term_after(term, now_ms().unsigned_abs()).0,
         })
@@ -188,22 +209,35 @@ fn describe(survey: &TopicSurvey, report: &mut RestoreReport) {
     if name == OFFSETS_TOPIC {
         return;
     }
-    let points = || survey.points.values();
-    if survey.is_empty() {
+    let surveyed = || survey.partitions.values();
+    if survey.is_empty() && survey.point_ms.is_none() {
         let gap = format!("the records of topic {name}, which has none in the bucket");
         return report.gaps.push(gap);
     }
-    let offsets: i64 = points().map(|it| it.offsets.end - it.offsets.start).sum();
-    let bytes: u64 = points().map(|point| point.bytes).sum();
+
+    let offsets = surveyed().map(|partition| partition.offsets.end - partition.offsets.start);
+    let offsets = offsets.fold(0, i64::saturating_add);
+    let bytes = surveyed()
+        .map(|partition| partition.bytes)
+        .fold(0, u64::saturating_add);
     let mut line =
         format!("topic {name}: {offsets} offsets and {bytes} bytes in {partitions} partitions");
-    if let Some(stalest_ms) = points().filter_map(|point| point.newest_record_ms).min() {
+    if let Some(stalest_ms) = surveyed()
+        .filter_map(|partition| partition.newest_record_ms)
+        .min()
+    {
         let age_s = now_ms().saturating_sub(stalest_ms).max(0) / 1_000;
         line += &format!(", whose newest records are up to {age_s} s old");
     }
     report.restored.push(line);
-    let empty = partitions as usize - survey.points.len();
-    if empty > 0 {
+
+    if survey.topic.configs.contains_key(MIRROR_CONFIG) && survey.point_ms.is_some() {
+        report.gaps.push(format!(
+            "possibly parts of transactions in topic {name}, which was a mirror of another cluster"
+        ));
+    }
+    let empty = (partitions as usize).saturating_sub(survey.partitions.len());
+    if empty > 0 && survey.point_ms.is_none() {
         report.gaps.push(format!(
             "any records in {empty} partitions of topic {name}, which have none in the bucket"
         ));

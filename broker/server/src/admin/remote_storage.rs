@@ -5,11 +5,19 @@ use millrace_api::Broker;
 use millrace_common::metrics::table::{self, Metric};
 use millrace_remote::{FailureReason, Operation, RemoteStorage};
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
 
 pub(super) fn remote_storage(families: &mut Vec<MetricFamily>, broker: &Broker) {
     let storage = broker.remote_storage.as_deref();
     let single = |metric: &'static Metric, value: fn(&RemoteStorage) -> u64| {
         MetricFamily::optional(metric, storage.map(value).map(MetricValue::Integer))
+    };
+
+    let seconds = |metric: &'static Metric, value: fn(&RemoteStorage) -> Option<Duration>| {
+        let seconds = storage
+            .and_then(value)
+            .map(|duration| duration.as_secs_f64());
+        MetricFamily::optional(metric, seconds.map(MetricValue::Float))
     };
 
     let mut errors = Vec::new();
@@ -56,6 +64,17 @@ pub(super) fn remote_storage(families: &mut Vec<MetricFamily>, broker: &Broker) 
         }),
         single(&table::REMOTE_DIVERGED, |it| {
             it.leader_totals().diverged_offsets
+        }),
+        seconds(&table::RESTORE_POINT_AGE, RemoteStorage::restore_point_age),
+        seconds(&table::RESTORE_POINT_MAX_AGE, |storage| {
+            Some(storage.max_restore_point_age())
+        }),
+        seconds(
+            &table::RESTORE_POINT_PAUSE,
+            RemoteStorage::last_commit_pause,
+        ),
+        single(&table::RESTORE_POINTS_ABANDONED, |storage| {
+            load(&storage.stats().abandoned_points)
         }),
     ]);
 }

@@ -196,6 +196,7 @@ impl Server {
             metadata: metadata.clone(),
             replicas: replicas.clone(),
             groups: groups.clone(),
+            transactions: transactions.clone(),
             memory: total_plan,
             stop: stop.clone(),
             tasks: tasks.clone(),

@@ -68,8 +68,7 @@ async fn handle(
     body: Bytes,
 ) -> Response {
     let modified = Timestamp::now();
-    let key = uri.path().trim_start_matches('/').trim_start_matches(NAME);
-    let key = key.trim_start_matches('/');
+    let key = key_of(uri.path());
     let query = uri.query().unwrap_or_default().as_bytes();
     let query = BTreeMap::from_iter(url::form_urlencoded::parse(query).into_owned());
 
@@ -80,6 +79,14 @@ async fn handle(
             Some(object) => get(object, &headers),
             None => StatusCode::NOT_FOUND.into_response(),
         },
+        Method::PUT if let Some(source) = headers.get("x-amz-copy-source") => {
+            let source = key_of(source.to_str().expect("a key is ASCII"));
+            let Some(bytes) = objects.get(source).map(|object| object.bytes.clone()) else {
+                return StatusCode::NOT_FOUND.into_response();
+            };
+            objects.insert(key.to_owned(), Object { bytes, modified });
+            "<CopyObjectResult><ETag>1</ETag></CopyObjectResult>".into_response()
+        }
         Method::PUT if query.is_empty() => {
             let bytes = Bytes::copy_from_slice(&body);
             objects.insert(key.to_owned(), Object { bytes, modified });
@@ -90,6 +97,12 @@ async fn handle(
         }
         _ => fail!("the simulated bucket does not implement {method} {uri}"),
     }
+}
+
+/// Returns the key in a path that begins with the name of the bucket.
+fn key_of(path: &str) -> &str {
+    let path = path.trim_start_matches('/').trim_start_matches(NAME);
+    path.trim_start_matches('/')
 }
 
 fn get(object: &Object, headers: &HeaderMap) -> Response {

@@ -2,8 +2,10 @@
 
 use crate::bucket;
 use crate::os::{self, Host, ProcessId};
-use crate::plan::{BrokerId, EngineLimits, Plan, TIERED_TOPIC};
+use crate::plan::{BrokerId, EngineLimits, Plan};
 use crate::volume::{MountedVolumes, StoredRun, Volume};
+use crate::workload::pipeline;
+use jiff::Timestamp;
 use millrace_config::{BrokerConfig, ConfigSources};
 use millrace_replica::EngineOptions;
 use millrace_server::identity;
@@ -19,6 +21,12 @@ pub const CLIENT_PORT: u16 = 9092;
 pub const MIN_FREE_BYTES: u64 = 32 << 20;
 const PEER_PORT: u16 = 9093;
 const CLUSTER_ID: &str = "c2ltdWxhdGVkLWJyb2tlcg";
+
+/// The only broker of a cluster that is restored from the bucket, and the ID of that cluster.
+pub const RESTORED_BROKER: BrokerId = 100;
+const RESTORED_CLUSTER_ID: &str = "cmVzdG9yZWQtY2x1c3Rlcg";
+
+const BACKUP_INTERVAL_MS: u64 = 3_000;
 
 /// The real directory for the identity files. Its path has the same length in every run.
 const ROOT: &str = "/proc/self/cwd";
@@ -86,6 +94,8 @@ struct Machine {
     process: Option<BrokerProcess>,
     /// False while a fault keeps the broker down.
     should_run: bool,
+    /// The time of the restore point that the broker starts from, if any.
+    restores_to: Option<Timestamp>,
 }
 
 impl Machine {
@@ -109,8 +119,12 @@ impl Cluster {
             volumes: new_volumes(plan, broker),
             process: None,
             should_run: false,
+            restores_to: None,
         };
-        let machines = plan.brokers().map(|broker| (broker, new_machine(broker)));
+        let machines = plan
+            .brokers()
+            .chain([RESTORED_BROKER])
+            .map(|broker| (broker, new_machine(broker)));
         Cluster {
             plan,
             machines: RefCell::new(machines.collect()),
@@ -145,7 +159,7 @@ impl Cluster {
 
         machine.volumes.values_mut().for_each(Volume::reopen);
         let volumes = MountedVolumes(machine.volumes.clone());
-        let config = load_config(self.plan, broker, &volumes);
+        let config = load_config(self.plan, broker, &volumes, machine.restores_to);
         let shutdown = CancellationToken::new();
 
         let plan = self.plan;
@@ -160,6 +174,13 @@ impl Cluster {
             std::mem::forget(runtime);
         });
         machine.process = Some(BrokerProcess { id, shutdown });
+    }
+
+    /// Replaces the [`RESTORED_BROKER`] with one that restores the cluster to `time`.
+    pub fn start_restored(&self, time: Timestamp) {
+        self.replace_volumes(RESTORED_BROKER);
+        self.machine(RESTORED_BROKER).restores_to = Some(time);
+        self.start(RESTORED_BROKER);
     }
 
     /// Returns the broker's process, if it has one, and keeps the broker from being restarted.
@@ -249,12 +270,21 @@ fn new_volumes(plan: &Plan, broker: BrokerId) -> BTreeMap<PathBuf, Volume> {
     (0..plan.log_dir_count).map(new_volume).collect()
 }
 
-fn load_config(plan: &Plan, broker: BrokerId, volumes: &MountedVolumes) -> BrokerConfig {
+fn load_config(
+    plan: &Plan,
+    broker: BrokerId,
+    volumes: &MountedVolumes,
+    restores_to: Option<Timestamp>,
+) -> BrokerConfig {
     let host = host_of(broker);
     let log_dirs = Vec::from_iter(volumes.0.keys().map(|path| path.display().to_string()));
     let voter = |id| format!("{id}@{}:{PEER_PORT}", host_of(id));
-    let voters = Vec::from_iter((1..=plan.controller_count).map(voter));
-    let roles = if broker <= plan.controller_count {
+    let controllers = match restores_to {
+        Some(_) => broker..=broker,
+        None => 1..=plan.controller_count,
+    };
+    let voters = Vec::from_iter(controllers.clone().map(voter));
+    let roles = if controllers.contains(&broker) {
         "broker,controller"
     } else {
         "broker"
@@ -272,8 +302,22 @@ fn load_config(plan: &Plan, broker: BrokerId, volumes: &MountedVolumes) -> Broke
     ];
     overrides.extend(COMMON_SETTINGS.iter().map(ToString::to_string));
     overrides.extend(plan.settings.clone());
-    if plan.topic(TIERED_TOPIC).is_some() {
+    if plan.has_bucket() {
         overrides.extend(bucket::broker_settings());
+    }
+
+    let prefix = "millrace.remote.storage";
+    match (restores_to, plan.restore_window) {
+        (Some(time), _) => overrides.extend([
+            format!("{prefix}.restore.cluster={CLUSTER_ID}"),
+            format!("{prefix}.restore.at={time}"),
+        ]),
+        (None, Some(window)) => overrides.extend([
+            format!("{prefix}.backup.topics={}", pipeline::TOPIC_PATTERN),
+            format!("{prefix}.backup.interval.ms={BACKUP_INTERVAL_MS}"),
+            format!("{prefix}.backup.window.ms={}", window.as_millis()),
+        ]),
+        (None, None) => {}
     }
 
     let sources = ConfigSources {
@@ -296,7 +340,12 @@ async fn serve(
     volumes: MountedVolumes,
     shutdown: CancellationToken,
 ) {
-    if let Err(error) = identity::format_if_new(&config, CLUSTER_ID, true) {
+    let cluster_id = if config.node_id == RESTORED_BROKER {
+        RESTORED_CLUSTER_ID
+    } else {
+        CLUSTER_ID
+    };
+    if let Err(error) = identity::format_if_new(&config, cluster_id, true) {
         return tracing::error!("cannot start: {error}");
     }
 

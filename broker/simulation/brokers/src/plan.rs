@@ -55,6 +55,8 @@ pub struct Plan {
     pub space_remedy: Option<SpaceRemedy>,
     /// Set if the run has a phase in which one broker keeps this fault, and no other is active.
     pub sickness: Option<FaultKind>,
+    /// Set if the run takes restore points of a pipeline, and restores them at its end.
+    pub restore_window: Option<Duration>,
 }
 
 /// The administrator's way to free the space of full volumes.
@@ -100,13 +102,19 @@ impl Plan {
             topics.retain(|topic| topic.name != PAIRS_TOPIC);
         }
 
+        let restore_window = match seed % 10 {
+            0 => Some(Duration::from_hours(1)),
+            5 => Some(Duration::from_secs(20)),
+            _ => None,
+        };
+
         let mut faults = FaultKind::value_variants().to_vec();
         faults.retain(|kind| rng.random_bool(0.5) && kind.is_on_by_default());
         faults.extend(extra_faults.repeat(faults.len().div_ceil(2).max(1)));
         let has_topic = |name| topics.iter().any(|topic| topic.name == name);
         faults.retain(|kind| match kind {
             _ if kind.loses_data() => !has_topic(PAIRS_TOPIC),
-            FaultKind::BucketOutage => has_topic(TIERED_TOPIC),
+            FaultKind::BucketOutage => has_topic(TIERED_TOPIC) || restore_window.is_some(),
             _ => true,
         });
 
@@ -144,6 +152,7 @@ impl Plan {
             max_fault_interval: Duration::from_secs(pick(rng, &[1, 2, 5])),
             space_remedy: None,
             sickness: None,
+            restore_window,
         };
 
         if plan.faults.contains(&FaultKind::FullDisk) && rng.random_bool(0.4) {
@@ -180,6 +189,10 @@ impl Plan {
     /// Returns the only broker whose clock may be far off, so that a majority is always right.
     pub fn broker_with_wrong_clock(&self) -> BrokerId {
         1 + (self.seed % u64::from(self.broker_count.unsigned_abs())) as BrokerId
+    }
+
+    pub fn has_bucket(&self) -> bool {
+        self.topic(TIERED_TOPIC).is_some() || self.restore_window.is_some()
     }
 
     pub fn has_short_erase_delay(&self) -> bool {

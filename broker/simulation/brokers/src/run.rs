@@ -9,23 +9,24 @@
 //!    gets sick, and its clients must get away from it.
 //! 7. The clients stop, and in some runs several replicas of a partition are damaged. The records
 //!    of every replica are compared with the ledger.
+//! 8. In some runs, the cluster is destroyed, and each of its restore points is restored.
 //!
 //! The checks of safety run all the time.
 
 use crate::checks::{
-    full_disks, leaders, maintenance, outage, records, repair, settled, sick_broker,
+    full_disks, leaders, maintenance, outage, records, repair, restore_points, settled, sick_broker,
 };
 use crate::clients::{CLIENT_HOST, new_client};
 use crate::cluster::Cluster;
 use crate::faults::{self, FaultKind};
 use crate::ledger::Ledger;
-use crate::plan::{BrokerId, Plan, TIERED_TOPIC};
+use crate::plan::{BrokerId, Plan};
 use crate::{bucket, os, output, workload};
 use millrace_client::Client;
 use millrace_process::clock::{self, ClusterTime};
 use parking_lot::Mutex;
 use std::cell::{Cell, RefCell, RefMut};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use tokio::task::{LocalSet, spawn_local};
 use tokio_util::sync::CancellationToken;
@@ -38,6 +39,8 @@ pub struct World {
     pub plan: &'static Plan,
     pub cluster: Cluster,
     ledger: RefCell<Ledger>,
+    /// The acknowledged inputs of the pipeline.
+    pub pipeline_inputs: RefCell<BTreeSet<u64>>,
     /// The only broker that may lose data while the clients work, once a fault has chosen it.
     pub broker_with_lost_data: Cell<Option<BrokerId>>,
     /// Cancelled when the administrator must stop changing the cluster.
@@ -78,6 +81,7 @@ pub fn run(plan: Plan) -> ! {
             plan,
             cluster: Cluster::new(plan),
             ledger: RefCell::default(),
+            pipeline_inputs: RefCell::default(),
             broker_with_lost_data: Cell::default(),
             faults_ended: CancellationToken::new(),
             writes_ended: CancellationToken::new(),
@@ -153,11 +157,16 @@ async fn run_phases(world: &'static World) {
     records::check_all_replicas(world).await;
     repair::wait_until_repaired(world).await;
     world.ledger().log_totals();
+
+    if plan.restore_window.is_some() {
+        tracing::info!("phase: restores");
+        restore_points::check_every_point(world).await;
+    }
 }
 
 async fn bootstrap(world: &'static World) {
     let plan = world.plan;
-    if plan.topic(TIERED_TOPIC).is_some() {
+    if plan.has_bucket() {
         bucket::start();
     }
     plan.brokers()

@@ -89,6 +89,7 @@ impl GroupModel {
             EntryKind::Share | EntryKind::MirrorState => {}
             EntryKind::Batches
             | EntryKind::Restore
+            | EntryKind::EndRestore
             | EntryKind::Mirrored(_)
             | EntryKind::Promote { .. } => unreachable!("{header:?} moves the log end"),
         }

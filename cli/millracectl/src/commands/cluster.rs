@@ -78,6 +78,7 @@ fn summary(
         topics,
         findings,
         scrubs,
+        restore_point,
         ..
     }: &Diagnosis,
 ) -> Value {
@@ -98,7 +99,8 @@ fn summary(
     let worst = findings
         .first()
         .map(|finding| output::to_value(&finding.severity));
-    fields! {
+    let now_ms = millrace_process::clock::now_ms();
+    let mut summary = fields! {
         status: worst.unwrap_or("healthy".into()),
         cluster_id: kafka.metadata().cluster_id,
         controller: controller,
@@ -107,7 +109,14 @@ fn summary(
         topics: topics.map(Vec::len),
         partitions: partitions,
         source_broker: health.and_then(Health::source).map(|broker| broker.id),
-        checked_at: output::time(millrace_process::clock::now_ms()),
+        checked_at: output::time(now_ms),
         scrub: scrubs,
+    };
+
+    // A cluster without a bucket has no such fields.
+    if let Some(point) = restore_point {
+        summary["restore_point"] = output::to_value(&output::time(point.time_ms));
+        summary["restore_point_age_ms"] = (now_ms - point.time_ms).max(0).into();
     }
+    summary
 }

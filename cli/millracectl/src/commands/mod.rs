@@ -16,6 +16,7 @@ mod group_undo;
 pub mod mirror;
 pub mod quota;
 mod replicas;
+pub mod restore_point;
 pub mod schema;
 pub mod sql;
 pub mod top;

@@ -22,6 +22,7 @@ mod producers;
 pub(crate) mod quorum;
 mod quotas;
 mod replicas;
+mod restore_points;
 mod scram;
 mod share_groups;
 mod streams_groups;
@@ -54,6 +55,7 @@ pub use producers::{AbortMarker, ActiveProducer};
 pub use quorum::{Feature, Features, Quorum, QuorumReplica, RaftVoter, UpgradeType, VoterEndpoint};
 pub use quotas::{QuotaChange, QuotaEntity, QuotaMatch};
 pub use replicas::{ElectionType, Reassignment};
+pub use restore_points::{RestorePoint, RestorePoints};
 pub use scram::{ScramChange, ScramIterations};
 pub use share_groups::{DescribedShareGroup, SHARE_GROUP_TYPE, ShareOffset, ShareOffsets};
 pub use streams_groups::{

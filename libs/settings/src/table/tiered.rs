@@ -20,15 +20,25 @@ settings! {
         "How long the objects of a deleted topic stay in the bucket. Until then, the topic can be \
          restored. A new leader also waits this long before it looks again for objects that the \
          previous leader left behind.";
-    "millrace.remote.storage.backup.interval.ms", Long, "600000", AtLeast(1), Medium, ReadOnly, Supported,
-        "How often the offsets of consumer groups and share groups are copied to the bucket, if \
-         they have changed.";
-    "millrace.remote.storage.backup.topics", List, "_schemas", Any, Medium, ReadOnly, Supported,
-        "Small compacted topics that are copied whole to the bucket whenever they change, so that \
-         they can be restored.";
+    "millrace.remote.storage.backup.topics", List, "", Any, High, ClusterWide, Supported,
+        "The topics that restore points include in addition to the tiered ones. A * stands for any \
+         text, so * alone backs up every topic.";
+    "millrace.remote.storage.backup.interval.ms", Long, "600000", AtLeast(1), Medium, ClusterWide, Supported,
+        "How often a restore point is taken.";
+    "millrace.remote.storage.backup.window.ms", Long, "0", AtLeast(0), High, ClusterWide, Supported,
+        "How far back a restore can go. Restore points, and the records that they need, stay in \
+         the bucket for this long, and for at least one interval. The newest point always stays.";
+    "millrace.remote.storage.schema.topics", List, "_schemas", Any, Low, ReadOnly, Supported,
+        "The compacted topics of schema registries. They are copied whole to the bucket whenever \
+         they change, and a cluster is restored with their newest copy, so that no schema ID is \
+         used twice.";
     "millrace.remote.storage.restore.cluster", String, none, NonEmpty, Medium, ReadOnly, Supported,
         "The ID of a cluster to restore from the bucket when this cluster first starts. The \
          brokers serve no clients until its topics and ACLs exist.";
+    "millrace.remote.storage.restore.at", String, none, NonEmpty, Medium, ReadOnly, Supported,
+        "The time to restore the cluster to, such as 2027-01-31T12:00:00Z. The last restore point \
+         up to then is used, and by default the newest. With newest-records, each partition gets \
+         its newest records instead, and transactions can be restored in part.";
     "millrace.remote.storage.restore.url", String, none, NonEmpty, Low, ReadOnly, Supported,
         "The millrace.remote.storage.url of the cluster to restore, if it differs from this \
          cluster's.";

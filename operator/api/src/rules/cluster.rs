@@ -71,6 +71,7 @@ const OPERATOR_MANAGED: &[(&[&str], &str)] = &[
             "millrace.remote.storage.region",
             "millrace.remote.storage.restore.cluster",
             "millrace.remote.storage.restore.url",
+            "millrace.remote.storage.restore.at",
             "millrace.remote.storage.restore.take.over",
         ],
         "configure the bucket in spec.tieredStorage instead",

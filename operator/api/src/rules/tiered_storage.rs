@@ -68,3 +68,11 @@ pub fn cluster_id() -> Value {
          bucket",
     )])
 }
+
+pub fn time() -> Value {
+    rule_set([Rule::invalid(
+        "self == 'newest-records' || self.matches('^[0-9]{4}-(0[1-9]|1[0-2])-(0[1-9]|[12][0-9]|3[01])\
+         T([01][0-9]|2[0-3])(:[0-5][0-9]){2}([.][0-9]{1,9})?(Z|[-+][01][0-9]:[0-5][0-9])$')",
+        "must be a time with its zone, such as 2027-01-31T12:00:00Z, or newest-records",
+    )])
+}

@@ -21,6 +21,7 @@ mod moves;
 mod produce;
 mod records;
 mod replay;
+mod restore_points;
 mod saved_offsets;
 mod security;
 mod session;
@@ -38,6 +39,7 @@ pub fn add_routes(routes: &mut Routes) {
     session::add_routes(routes.section("Console", "/api"));
     health::add_routes(routes);
     cluster::add_routes(routes);
+    restore_points::add_routes(routes);
     topics::add_routes(routes);
     deleted_topics::add_routes(routes);
     moves::add_routes(routes);

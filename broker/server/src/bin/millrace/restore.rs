@@ -1,10 +1,10 @@
-//! `millrace restore`: restores a topic or a whole cluster from tiered storage. A running broker
+//! `millrace restore`: restores topics or a whole cluster from the bucket. A running broker
 //! does the work; see `admin/restore.rs`.
 
 use crate::backup::BrokerArgs;
 use crate::{control, serve};
 use millrace_config::BrokerConfig;
-use millrace_remote::restore::{RestoreReport, RestoreRequest};
+use millrace_remote::restore::{RestoreReport, RestoreRequest, RestoreTime, TopicChoice};
 use millrace_server::admin::restore::{ENDPOINT, RestoreCommand, RestoreProgress};
 use serde::de::DeserializeOwned;
 use std::num::NonZeroUsize;
@@ -23,10 +23,16 @@ pub struct RestoreOptions {
     /// That cluster's millrace.remote.storage.url, if it differs from this cluster's
     #[arg(long)]
     url: Option<String>,
-    /// Restore only this topic. Otherwise the whole cluster is restored, and this one must be new
+    /// Restore the last restore point up to this time, such as 2027-01-31T12:00:00Z. The default is
+    /// the newest point. With newest-records, each partition gets its newest records instead, and
+    /// transactions can be restored in part
+    #[arg(long, value_name = "TIME", value_parser = parse_time, conflicts_with_all = ["topic_id", "before_recovery"])]
+    at: Option<RestoreTime>,
+    /// Restore only this topic. Repeat it for several. Otherwise the whole cluster is restored, and
+    /// this one must be new
     #[arg(long)]
-    topic: Option<String>,
-    /// Chooses among several topics that had this name. The default is the newest
+    topic: Vec<String>,
+    /// Chooses among several tiered topics that had this name, and restores its newest records
     #[arg(
         long,
         value_name = "ID",
@@ -39,15 +45,47 @@ pub struct RestoreOptions {
     /// usual
     #[arg(long, value_name = "N", requires = "topic")]
     before_recovery: Option<NonZeroUsize>,
-    /// A new name for the topic
+    /// A new name for the topic. Give one for each --topic, in the same order
     #[arg(long = "as", value_name = "TOPIC", requires = "topic")]
-    new_name: Option<String>,
+    new_names: Vec<String>,
     /// Take over the objects instead of copying them. The old cluster must be gone for good
     #[arg(long, conflicts_with_all = ["topic", "url"])]
     take_over: bool,
+    /// Leave out the records of a restore point's missing or corrupt objects, instead of waiting
+    /// until they are put back
+    #[arg(long)]
+    skip_damaged: bool,
     /// Only report what would be restored
     #[arg(long)]
     dry_run: bool,
+}
+
+fn parse_time(text: &str) -> Result<RestoreTime, String> {
+    match text.parse()? {
+        // It would select the newest point, so a wrong time zone could bring back the mistake.
+        RestoreTime::At(time_ms) if time_ms > millrace_process::clock::now_ms() => {
+            Err("that time is in the future; without --at, the newest point is restored".to_owned())
+        }
+        time => Ok(time),
+    }
+}
+
+fn choose_topics(options: &RestoreOptions) -> Result<Vec<TopicChoice>, String> {
+    let names = &options.topic;
+    let new_names = match options.new_names.len() {
+        0 => names,
+        count if count == names.len() => &options.new_names,
+        _ => return Err("give one --as for each --topic, or none".to_owned()),
+    };
+    if names.len() > 1 && options.topic_id.is_some() {
+        return Err("--topic-id needs a single --topic".to_owned());
+    }
+
+    let choice = |(name, new_name): (&String, &String)| TopicChoice {
+        name: name.clone(),
+        new_name: new_name.clone(),
+    };
+    Ok(names.iter().zip(new_names).map(choice).collect())
 }
 
 pub fn run(options: &RestoreOptions) -> Result<(), String> {
@@ -55,10 +93,11 @@ pub fn run(options: &RestoreOptions) -> Result<(), String> {
     let request = RestoreRequest {
         url: options.url.clone(),
         cluster: options.cluster.clone(),
-        topic: options.topic.clone(),
+        time: options.at.unwrap_or_default(),
+        topics: choose_topics(options)?,
         topic_id: options.topic_id.clone(),
         before_recovery: options.before_recovery,
-        new_name: options.new_name.clone(),
+        skips_damaged: options.skip_damaged,
         takes_over: options.take_over,
         is_dry_run: options.dry_run,
     };

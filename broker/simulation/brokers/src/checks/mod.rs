@@ -12,6 +12,7 @@ pub mod outage;
 mod probe;
 pub mod records;
 pub mod repair;
+pub mod restore_points;
 pub mod settled;
 pub mod sick_broker;
 pub mod warnings;

@@ -45,6 +45,7 @@ const BROKER_DOWN: &[&str] = &[
     "follower is not catching up",
     "topic has replication factor 2",
     "broker rejoined with a new directory",
+    "tiered storage: the restore point of",
 ];
 
 const DISK_LOST: &[&str] = &[

@@ -5,6 +5,7 @@ mod administrator;
 mod classic_group;
 mod consumer_group;
 pub mod offsets;
+pub mod pipeline;
 mod producers;
 mod share_group;
 mod transactions;
@@ -69,6 +70,9 @@ pub fn start(world: &'static World) -> RunningClients {
             ClientKind::ShareGroup => readers.spawn_local(share_group::run(world)),
         };
     }
+    if world.plan.restore_window.is_some() {
+        writers.spawn_local(pipeline::run(world));
+    }
     RunningClients { writers, readers }
 }
 
@@ -89,7 +93,10 @@ impl RunningClients {
 
 pub async fn create_topics(world: &World) {
     let client = world.new_client();
-    let topics = Vec::from_iter(world.plan.topics.iter().map(new_topic));
+    let mut topics = Vec::from_iter(world.plan.topics.iter().map(new_topic));
+    if world.plan.restore_window.is_some() {
+        topics.extend(pipeline::topics());
+    }
 
     eventually("the topics are created", RECOVERY_LIMIT, async || {
         for result in client.create_topics(&topics, false).await? {

@@ -208,6 +208,7 @@ impl<'a, W: Write> Printer<'a, W> {
                     "mirrored sourceEpoch: {} logStart: {}",
                     progress.source_epoch, progress.log_start
                 ),
+                EntryKind::EndRestore => format!("restoredAt {}", header.base_offset),
                 EntryKind::MirrorState => "mirrorState".to_owned(),
                 EntryKind::Promote { .. } => format!("promotedAt {}", header.base_offset),
                 EntryKind::Share => match ShareCommand::decode(&entry.data) {

@@ -6,6 +6,7 @@ import { Card, Page } from "../../components/layout";
 import { Loaded } from "../../components/states";
 import { bytes, count, sum } from "../../lib/format";
 import { BrokerTable, storedBytes } from "../brokers/BrokerTable";
+import { BackupCard } from "./BackupCard";
 import { MetricCharts } from "./MetricCharts";
 import { NeedsAttention } from "./NeedsAttention";
 import { NextSteps } from "./NextSteps";
@@ -26,6 +27,7 @@ export function OverviewPage() {
             <Card title="Brokers">
               <BrokerTable cluster={data} />
             </Card>
+            <BackupCard />
             {data.rebalancing && <RebalancingCard rebalancing={data.rebalancing} />}
           </>
         )}
