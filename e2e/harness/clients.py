@@ -75,10 +75,11 @@ def read_from_start(cluster, topic, partitions, count):
 
 
 @contextmanager
-def continuous_writes(cluster, topic, partitions, config=None, after_write=None):
+def continuous_writes(cluster, topic, partitions, config=None, after_write=None, stops_abruptly=False):
     """Writes numbers to the partitions in turn with acks=all, and yields those acknowledged so far.
 
-    No write may fail. `after_write` is called with each number.
+    No write may fail. `after_write` is called with each number. With `stops_abruptly`, the last
+    writes are abandoned, so that the cluster may be down by then.
     """
     acknowledged, errors = [], []
     stopping = threading.Event()
@@ -99,7 +100,8 @@ def continuous_writes(cluster, topic, partitions, config=None, after_write=None)
             producer.poll(0)
             if after_write:
                 after_write(number)
-        assert producer.flush(TIMEOUT_S) == 0, f"records were not acknowledged within {TIMEOUT_S} s"
+        if not stops_abruptly:
+            assert producer.flush(TIMEOUT_S) == 0, f"no acknowledgement within {TIMEOUT_S} s"
 
     with ThreadPoolExecutor(1) as pool:
         writer = pool.submit(write)

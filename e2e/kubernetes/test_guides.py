@@ -9,6 +9,7 @@ from harness.markdown import code
 
 from .support.commands import kubectl, run
 from .support.kafka import KafkaCluster
+from .support.shell import Shell
 from .support.namespace import TEST_LABEL, Namespace
 from .support.tools import numbers
 
@@ -29,19 +30,10 @@ VOLUME_INSPECTED = ("belongs to cluster",)
 @pytest.fixture
 def follow(tmp_path):
     """Returns a function that runs the `sh` blocks of a section, with NAMESPACE as the default."""
-    kubeconfig = tmp_path / "kubeconfig"
-    kubeconfig.write_text(kubectl("config", "view", "--raw"))
-    kubectl(
-        "config", "set-context", "--current", "--namespace", NAMESPACE, "--kubeconfig", kubeconfig
+    shell = Shell(tmp_path, NAMESPACE)
+    return lambda page, heading, edit=str: shell.run(
+        edit(code(REPOSITORY / "docs" / page, "sh", heading))
     )
-    (tmp_path / "manifests").symlink_to(REPOSITORY / "manifests")
-
-    def follow(page, heading, edit=str):
-        script = code(REPOSITORY / "docs" / page, "sh", heading)
-        shell = ["env", "-C", tmp_path, f"KUBECONFIG={kubeconfig}", "bash", "-eo", "pipefail"]
-        return run(*shell, "-c", edit(script), timeout_s=300)
-
-    return follow
 
 
 @pytest.fixture(scope="module")

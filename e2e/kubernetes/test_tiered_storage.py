@@ -1,21 +1,27 @@
 """The examples of tiered storage, with SeaweedFS on the host as the bucket."""
 
 import json
+from datetime import UTC, datetime, timedelta
 
 import pytest
 from harness import logs
 from harness.faults import BROKER_DOWN
+from harness.installed import REPOSITORY
+from harness.markdown import code_blocks
 from harness.s3 import CREDENTIALS, S3Server
 
 from .support.examples import example
 from .support.kafka import NO_REBALANCE_DELAY, KafkaCluster
 from .support.namespace import condition
+from .support.shell import Shell
 from .support.tools import numbers
 from .support.wait import wait_for, wait_for_value
 
 pytestmark = pytest.mark.timeout(600)
 
+GUIDE = REPOSITORY / "docs" / "operations" / "backup.md"
 TOPIC, GROUP = "history", "history-readers"
+UNTIERED_TOPIC = "orders"
 RECORDS, CONSUMED = 1000, 400
 SHORT_INTERVALS = NO_REBALANCE_DELAY | {
     "remote.log.manager.task.interval.ms": 500,
@@ -62,6 +68,17 @@ def offset(kafka, time):
     return int(output.strip().rpartition(":")[2] or -1)
 
 
+def wait_for_later_point(kafka):
+    """Returns the time of a restore point that was begun after this call."""
+    after = datetime.now(UTC) + timedelta(seconds=2)
+
+    def newest():
+        kafka.namespace.trigger_reconcile("kafkaclusters", kafka.name)
+        return kafka.status()["lastRestorePoint"]
+
+    return wait_for("a new restore point", newest, lambda time: datetime.fromisoformat(time) > after)
+
+
 def change_secret(kafka, values):
     """Changes the credentials, and waits for the rolling restart."""
     before = kafka.incarnations()
@@ -84,24 +101,34 @@ def test_wrong_credentials_are_reported_until_the_secret_is_corrected(kafka):
     wait_for_condition(kafka, "TieredStorageReady", "True")
 
 
-def test_group_continues_in_a_cluster_that_is_restored_from_the_bucket(kafka, s3):
+def test_group_continues_in_a_cluster_that_is_restored_to_a_time(kafka, s3, tmp_path):
     namespace = kafka.namespace
+    commands = code_blocks(GUIDE, "Use restore points on Kubernetes")[0].text
+    assert Shell(tmp_path, namespace.name).run(commands).endswith("Z")
     namespace.change("kafkatopics", TOPIC, config=QUICK_UPLOADS)
     namespace.wait_until_ready("kafkatopics", TOPIC)
     kafka.clients.produce(TOPIC, RECORDS)
     wait_for_value("the last uploaded offset", lambda: offset(kafka, "latest-tiered"), RECORDS - 1)
     assert kafka.clients.consume(TOPIC, CONSUMED, GROUP) == numbers(CONSUMED)
-    wait_for(
-        "the group's offsets are uploaded",
-        lambda: any(GROUP.encode() in s3.read(key) for key in s3.keys()),
-    )
+    kafka.tool("kafka-topics", "--create", "--topic", UNTIERED_TOPIC)
+    kafka.clients.produce(UNTIERED_TOPIC, CONSUMED)
+    point = wait_for_later_point(kafka)
+
+    # The restore must undo this.
+    kafka.clients.produce(TOPIC, RECORDS)
+    kafka.tool("kafka-topics", "--delete", "--topic", UNTIERED_TOPIC)
+    wait_for_later_point(kafka)
     cluster_id = kafka.status()["clusterId"]
     topic_id = namespace.status("kafkatopics", TOPIC)["topicId"]
 
     with logs.expecting(*BROKER_DOWN):
         kafka.delete()
     namespace.kubectl("delete", "pvc", "--selector", f"millrace.dev/cluster={kafka.name}")
-    start_example(kafka, s3, "restore", {"MkU3OEVBNTcwNTJENDM2Qg": json.dumps(cluster_id)})
+    source = {
+        "MkU3OEVBNTcwNTJENDM2Qg": json.dumps(cluster_id),
+        '# at: "2027-01-31T12:00:00Z"': f'at: "{point}"',
+    }
+    start_example(kafka, s3, "restore", source)
     wait_for_condition(kafka, "Restored", "True")
     assert kafka.status()["clusterId"] != cluster_id
 
@@ -114,3 +141,6 @@ def test_group_continues_in_a_cluster_that_is_restored_from_the_bucket(kafka, s3
     remaining = numbers(RECORDS) - numbers(CONSUMED)
     assert kafka.clients.consume(TOPIC, len(remaining), GROUP) == remaining
     assert kafka.clients.consume(TOPIC, RECORDS) == numbers(RECORDS)
+    assert offset(kafka, "latest") == RECORDS
+    assert kafka.clients.consume(UNTIERED_TOPIC, CONSUMED) == numbers(CONSUMED)
+    wait_for_condition(kafka, "BackedUp", "True")

@@ -200,6 +200,13 @@ impl Cluster {
         up
     }
 
+    /// Returns the registered brokers that appear to be down.
+    pub fn down(&self) -> BTreeSet<BrokerId> {
+        let image = self.context().metadata.image();
+        let brokers = image.brokers.keys().copied();
+        brokers.filter(|id| !self.may_be_up(*id)).collect()
+    }
+
     fn liveness(&self) -> &Liveness {
         &self.components.liveness
     }

@@ -7,7 +7,10 @@ from harness.installed import REPOSITORY
 
 GUIDES = REPOSITORY / "docs" / "operations"
 RESTORE_CLUSTER = "millrace restore server.properties --cluster <cluster id>"
-RESTORE_TOPIC = "millrace restore server.properties --topic orders --as orders-restored"
+RESTORE_NEWEST_RECORDS = f"{RESTORE_CLUSTER} --at newest-records"
+RESTORE_TOPIC = (
+    "millrace restore server.properties --at newest-records --topic orders --as orders-restored"
+)
 INCOMPLETE_COPY = "were missing when they were copied"
 
 
@@ -24,8 +27,9 @@ def millrace(node, arguments, succeeds=True):
     return result.stdout if succeeds else result.stderr
 
 
-def follow(node, command, cluster_id="", flag="", guide="tiered-storage.md", **options):
-    """Runs a command of the guide, optionally with one more flag."""
-    assert command in (GUIDES / guide).read_text(), f"{guide} does not contain `{command}`"
+def follow(node, command, cluster_id="", flag="", time="", **options):
+    """Runs a command of a guide, optionally with one more flag."""
+    guides = [GUIDES / name for name in ("backup.md", "recover.md", "tiered-storage.md")]
+    assert any(command in guide.read_text() for guide in guides), f"no guide has `{command}`"
     arguments = command.removeprefix("millrace ").replace("<cluster id>", cluster_id)
-    return millrace(node, f"{arguments} {flag}", **options)
+    return millrace(node, f"{arguments.replace('<time>', time)} {flag}", **options)

@@ -1,6 +1,7 @@
 """Clusters with a bucket, and a client that watches one tiered partition."""
 
 import json
+import os
 import random
 import shutil
 import time
@@ -88,6 +89,12 @@ def end_delete_delay(cluster):
     node.stop()
     node.settings["millrace.remote.storage.delete.delay.ms"] = 0
     node.start()
+
+
+def backdate_heartbeats(bucket, cluster):
+    """Makes a cluster look as if it had been gone for long enough to be taken over."""
+    for heartbeat in bucket.directory.glob(f"{cluster.id}*/brokers/*"):
+        os.utime(heartbeat, (time.time() - 100,) * 2)
 
 
 def replace_brokers(cluster, nodes):

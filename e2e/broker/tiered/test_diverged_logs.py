@@ -89,7 +89,7 @@ def test_records_that_a_stale_survivor_lacks_are_reported_and_restored(cluster, 
     assert Partition(cluster, "orders-restored").read_values() == shared + later
     wait_for_report(cluster, "orders-0: offsets 3 to 8", 6)
     assert "no partition has" in restore(cluster, "unmatched", 7)
-    assert "no partition has" not in follow(node, RESTORE_LOST, guide="recover.md")
+    assert "no partition has" not in follow(node, RESTORE_LOST)
     assert Partition(cluster, "orders-lost").read_values() == shared + lost
     assert orders.read_values() == shared + later
 
@@ -113,7 +113,7 @@ def test_report_of_a_cluster_restore_leads_to_all_lost_records(cluster, bucket, 
     setting = "millrace.remote.storage.url"
     url = bucket.broker_settings[setting]
     new = start_tiered({setting: f"{url}/new"})
-    report = millrace(new.nodes[1], f"restore server.properties --url={url} --cluster={cluster.id}")
+    report = millrace(new.nodes[1], f"restore server.properties --url={url} --cluster={cluster.id} --at=newest-records")
     assert follow_hint(new, report) == shared + lost
 
 
@@ -130,7 +130,7 @@ def test_diverged_objects_are_not_copied_and_hide_no_missing_object(cluster, buc
 
     follow(node, RESTORE_TOPIC)
     (bucket.directory / min(later)).unlink()
-    report = millrace(node, "restore server.properties --topic orders --as damaged --dry-run")
+    report = millrace(node, "restore server.properties --at newest-records --topic orders --as damaged --dry-run")
     assert "1 objects are missing" in report
 
     # The lost objects are still in the source's directory, and in no other.
@@ -177,7 +177,7 @@ def test_topic_and_partition_that_the_survivor_never_saw_are_restored(cluster, b
         "the report has the lost partition",
         lambda: "the bucket has 2 partitions" in follow(node, RESTORE_TOPIC, flag="--dry-run"),
     )
-    follow(node, RESTORE_LOST, guide="recover.md")
+    follow(node, RESTORE_LOST)
     assert Partition(cluster, "orders-lost", 1).read_values() == added
     millrace(node, "restore server.properties --topic unseen --before-recovery=1")
     assert Partition(cluster, "unseen").read_values() == unseen

@@ -1,4 +1,4 @@
-"""Runs the restores of docs/operations/tiered-storage.md."""
+"""Restores the newest records of each partition, whatever the restore points say."""
 
 import os
 import re
@@ -15,7 +15,7 @@ from harness.clients import TIMEOUT_S, create_topic
 from harness.faults import BROKER_DOWN
 from harness.topic_data import commit, committed, messages, open_consumer
 
-from .commands import INCOMPLETE_COPY, RESTORE_CLUSTER, RESTORE_TOPIC, follow, millrace
+from .commands import INCOMPLETE_COPY, RESTORE_NEWEST_RECORDS, RESTORE_TOPIC, follow, millrace
 from .support import (
     EARLIEST,
     KAFKA_STORAGE_ERROR,
@@ -23,6 +23,7 @@ from .support import (
     DirectoryBucket,
     Partition,
     alter_topic,
+    backdate_heartbeats,
     cluster_options,
     end_delete_delay,
     health,
@@ -43,12 +44,6 @@ def contents(bucket, cluster):
     """Returns the objects of a cluster that has stopped."""
     keys = [key for key in bucket.keys() if key.startswith(cluster.id)]  # noqa: SIM118
     return {key: (bucket.directory / key).read_bytes() for key in keys}
-
-
-def backdate_heartbeats(bucket, cluster):
-    """Makes a cluster look as if it had been gone for long enough to be taken over."""
-    for heartbeat in bucket.directory.glob(f"{cluster.id}*/brokers/*"):
-        os.utime(heartbeat, (time.time() - 100,) * 2)
 
 
 def fail_at_the_last_step(directory, command):
@@ -125,14 +120,14 @@ def test_rehearsal_restores_a_cluster_and_never_changes_the_original(start_tiere
 
     cluster = start_tiered(ACLS)
     node = cluster.nodes[1]
-    assert "dry run" in follow(node, RESTORE_CLUSTER + " --dry-run", original.id)
+    assert "dry run" in follow(node, RESTORE_NEWEST_RECORDS, original.id, "--dry-run")
     assert not Admin(cluster).run("kafka-topics.sh", "--list").strip()
-    restored, missing = follow(node, RESTORE_CLUSTER, original.id).split("Not restored:")
+    restored, missing = follow(node, RESTORE_NEWEST_RECORDS, original.id).split("Not restored:")
     assert f"topic orders: {len(written) - 10} offsets" in restored
     assert "2 consumer groups, of which 1 were lowered" in restored
     assert "topic untiered" in missing and "1 partitions of topic orders" in missing
     check_restored(cluster, written)
-    assert "is a restore of" in follow(node, RESTORE_CLUSTER, original.id, succeeds=False)
+    assert "is a restore of" in follow(node, RESTORE_NEWEST_RECORDS, original.id, succeeds=False)
 
     orders = Partition(cluster, "orders")
     directory = orders.directory(bucket)
@@ -151,6 +146,7 @@ def test_new_cluster_restores_from_another_bucket_before_it_serves(
     original.close()
     settings = ACLS | {
         "millrace.remote.storage.restore.cluster": original.id,
+        "millrace.remote.storage.restore.at": "newest-records",
         "millrace.remote.storage.restore.url": f"file://{bucket.directory}",
     }
     own_bucket = DirectoryBucket(tmp_path / "own")
@@ -177,7 +173,7 @@ def test_takeover_waits_for_the_old_cluster_to_be_gone_and_then_fences_it(start_
     directory = orders.directory(bucket)
     wait_for_backup(bucket, b"orders", "/metadata/")
     cluster = start_tiered()
-    command = cluster.nodes[1], RESTORE_CLUSTER, original.id, "--take-over"
+    command = cluster.nodes[1], RESTORE_NEWEST_RECORDS, original.id, "--take-over"
     assert "used the bucket" in follow(*command, succeeds=False)
 
     original.nodes[1].kill()
@@ -210,7 +206,7 @@ def test_deleted_topic_is_restored_until_its_objects_are_deleted(start_tiered, b
     unknown = millrace(node, "restore server.properties --topic unknown", succeeds=False)
     assert "has no topic unknown" in unknown
     # One in 64 random IDs begins with a hyphen.
-    assert "no backup of cluster -Ab" in follow(node, RESTORE_CLUSTER, "-Ab", succeeds=False)
+    assert "no backup of cluster -Ab" in follow(node, RESTORE_NEWEST_RECORDS, "-Ab", succeeds=False)
 
 
 @pytest.mark.expect_warnings("tiered storage: cannot read offsets", INCOMPLETE_COPY)
@@ -242,7 +238,7 @@ def test_takeover_keeps_an_object_with_a_damaged_footer(start_tiered, bucket, in
     damaged.write_bytes(damaged.read_bytes()[:-1])
     backdate_heartbeats(bucket, original)
     cluster = start_tiered()
-    assert damaged.name in follow(cluster.nodes[1], RESTORE_CLUSTER, original.id, "--take-over")
+    assert damaged.name in follow(cluster.nodes[1], RESTORE_NEWEST_RECORDS, original.id, "--take-over")
     restored = Partition(cluster, "orders")
     later = restored.write_objects(1, seed=1)
     assert_stays("the object stays", damaged.exists, 2)
@@ -284,11 +280,11 @@ def test_restore_fails_and_can_be_repeated_if_a_topic_is_rejected(start_tiered, 
     original.close()
     cluster = start_tiered({"cordoned.log.dirs": "*"})
     node = cluster.nodes[1]
-    assert "cannot create topic" in follow(node, RESTORE_CLUSTER, original.id, succeeds=False)
+    assert "cannot create topic" in follow(node, RESTORE_NEWEST_RECORDS, original.id, succeeds=False)
     node.stop()
     node.settings["cordoned.log.dirs"] = None
     node.start()
-    follow(node, RESTORE_CLUSTER, original.id)
+    follow(node, RESTORE_NEWEST_RECORDS, original.id)
     assert Partition(cluster, "orders").read_values() == written
 
 
@@ -308,7 +304,7 @@ def stalled_rehearsal(start_tiered, start_cluster, bucket, tmp_path):
     obstacle.touch()
     with ThreadPoolExecutor() as pool:
         url = f"--url file://{bucket.directory}"
-        command = pool.submit(follow, node, RESTORE_CLUSTER, original.id, url)
+        command = pool.submit(follow, node, RESTORE_NEWEST_RECORDS, original.id, url)
         wait_until("the copying has failed", lambda: "orders-0" in problems(node))
         yield SimpleNamespace(
             original=orders,
@@ -351,10 +347,10 @@ def test_clusters_with_one_id_are_told_apart_by_their_last_use(start_tiered, buc
     older = shutil.copytree(newer, bucket.directory / f"{original.id}.00000000")
     os.utime(older / "brokers" / "1", (time.time() - 5000,) * 2)
     node = start_tiered().nodes[1]
-    error = follow(node, RESTORE_CLUSTER, original.id, succeeds=False)
+    error = follow(node, RESTORE_NEWEST_RECORDS, original.id, succeeds=False)
     ages_s = {name: int(age) for name, age in re.findall(r"(\S+) \(last used (\d+) s ago", error)}
     assert ages_s[newer.name] < 5000 <= ages_s[older.name]
-    assert "topic orders" in follow(node, RESTORE_CLUSTER, newer.name)
+    assert "topic orders" in follow(node, RESTORE_NEWEST_RECORDS, newer.name)
 
 
 @pytest.mark.parametrize("flag", ["", "--take-over"])
@@ -367,7 +363,7 @@ def test_topic_that_is_deleted_and_restored_again_keeps_its_objects(start_tiered
     before = set(bucket.directory.iterdir())
     cluster = start_tiered({"millrace.remote.storage.delete.delay.ms": 3_600_000})
     (own,) = wait_until("it has a directory", lambda: set(bucket.directory.iterdir()) - before)
-    command = cluster.nodes[1], RESTORE_CLUSTER, original.id, flag
+    command = cluster.nodes[1], RESTORE_NEWEST_RECORDS, original.id, flag
     fail_at_the_last_step(own, command)
     Admin(cluster).run("kafka-topics.sh", "--delete", "--topic", "orders")
     follow(*command)
@@ -388,7 +384,7 @@ def test_group_whose_backup_is_older_than_the_log_start_continues_there(start_ti
     wait_until("the bucket has the log start", lambda: oldest not in topic_keys(bucket))
     original.close()
     cluster = start_tiered()
-    follow(cluster.nodes[1], RESTORE_CLUSTER, original.id)
+    follow(cluster.nodes[1], RESTORE_NEWEST_RECORDS, original.id)
     assert committed(cluster, "slow-group", "orders") == 4
 
 
@@ -421,7 +417,7 @@ def test_corrupt_backup_of_the_schemas_is_replaced_by_the_previous_one(start_tie
     newest = bucket.directory / max(topic_keys(bucket))
     newest.write_bytes(newest.read_bytes().replace(b"second", b"SECOND"))
     cluster = start_tiered()
-    assert newest.name in follow(cluster.nodes[1], RESTORE_CLUSTER, original.id)
+    assert newest.name in follow(cluster.nodes[1], RESTORE_NEWEST_RECORDS, original.id)
     assert Partition(cluster, "_schemas").read_values() == [b"first-schema"]
 
 
@@ -433,7 +429,7 @@ def test_repeated_restore_claims_nothing_new_for_a_topic_that_exists(start_tiere
     before = set(bucket.directory.iterdir())
     cluster = start_tiered()
     (own,) = wait_until("it has a directory", lambda: set(bucket.directory.iterdir()) - before)
-    command = cluster.nodes[1], RESTORE_CLUSTER, original.id
+    command = cluster.nodes[1], RESTORE_NEWEST_RECORDS, original.id
     fail_at_the_last_step(own, command)
     orders.write_objects(2, seed=1)
     commit(original, "later-group", "orders", 8)
@@ -452,17 +448,17 @@ def test_failed_takeover_is_no_source_and_can_be_repeated(start_tiered, bucket):
     original.close()
     backdate_heartbeats(bucket, original)
     failed = start_tiered({"cordoned.log.dirs": "*"})
-    follow(failed.nodes[1], RESTORE_CLUSTER, original.id, "--take-over", succeeds=False)
+    follow(failed.nodes[1], RESTORE_NEWEST_RECORDS, original.id, "--take-over", succeeds=False)
     wait_for_backup(bucket, original.id.encode(), failed.id)
     failed.close()
 
     cluster = start_tiered()
     node = cluster.nodes[1]
-    assert "never finished" in follow(node, RESTORE_CLUSTER, failed.id, succeeds=False)
-    error = follow(node, RESTORE_CLUSTER, original.id, "--take-over", succeeds=False)
+    assert "never finished" in follow(node, RESTORE_NEWEST_RECORDS, failed.id, succeeds=False)
+    error = follow(node, RESTORE_NEWEST_RECORDS, original.id, "--take-over", succeeds=False)
     (marker,) = re.findall(r"delete file://(\S+),", error)
     os.remove(marker)
-    follow(node, RESTORE_CLUSTER, original.id, "--take-over")
+    follow(node, RESTORE_NEWEST_RECORDS, original.id, "--take-over")
     assert Partition(cluster, "orders").read_values() == written
 
     # The new cluster's own directory does not hold the records that it has taken over.
@@ -470,5 +466,5 @@ def test_failed_takeover_is_no_source_and_can_be_repeated(start_tiered, bucket):
     wait_for_backup(bucket, b"last-change", "/metadata/")
     cluster.close()
     shutil.rmtree(*bucket.directory.glob(f"{original.id}.*"))
-    report = follow(start_tiered().nodes[1], RESTORE_CLUSTER, cluster.id)
+    report = follow(start_tiered().nodes[1], RESTORE_NEWEST_RECORDS, cluster.id)
     assert "the directory of an earlier cluster" in report

@@ -12,6 +12,7 @@ from harness import wait_until
 from harness.faults import BUCKET_UNAVAILABLE
 from harness.metrics import metric
 from harness.s3 import S3Server
+from harness.s3_proxy import StoreProxy
 from harness.topic_data import commit, committed
 
 from .commands import RESTORE_TOPIC, follow
@@ -25,55 +26,11 @@ pytestmark = [
 PARTITIONS = 12
 COPY_REQUEST = b"x-amz-copy-source:"
 LIST_PARTITION_REQUEST = b"%2Ftopics%2F"
-# This is shorter than the timeout of a request, after which a broker would continue anyway.
-HOLD_TIMEOUT_S = 20
 
 
-class StoreProxy(ThreadingTCPServer):
-    """Forwards connections to an S3 server, and can hold back some requests."""
-
-    daemon_threads = True
-    request_queue_size = 128
-
-    def __init__(self, store):
-        super().__init__(("127.0.0.1", 0), StoreConnection)
-        self.store = store
-        self.pattern = None
-        self.held = []
-        self.released = threading.Event()
-
-    def cluster_options(self, settings=None):
-        endpoint = f"http://127.0.0.1:{self.server_address[1]}"
-        settings = {"millrace.remote.storage.endpoint": endpoint} | (settings or {})
-        return cluster_options(self.store, settings)
-
-    @contextmanager
-    def holding(self, pattern):
-        """Holds the requests that contain `pattern` until the block ends."""
-        self.pattern = pattern
-        try:
-            yield
-        finally:
-            self.released.set()
-
-    def wait_until_held(self, count):
-        wait_until(f"{count} requests are held", lambda: len(self.held) >= count, HOLD_TIMEOUT_S)
-
-
-class StoreConnection(BaseRequestHandler):
-    def handle(self):
-        proxy = self.server
-        address = proxy.store.host, proxy.store.port
-        with suppress(OSError), socket.create_connection(address) as store:
-            receivers = {self.request: store, store: self.request}
-            while True:
-                sender = select.select(list(receivers), [], [])[0][0]
-                if not (data := sender.recv(1 << 16)):
-                    return
-                if sender is self.request and proxy.pattern and proxy.pattern in data:
-                    proxy.held.append(data)
-                    proxy.released.wait()
-                receivers[sender].sendall(data)
+def proxied_options(proxy, settings=None):
+    settings = {"millrace.remote.storage.endpoint": proxy.endpoint} | (settings or {})
+    return cluster_options(proxy.store, settings)
 
 
 @pytest.fixture(scope="module")
@@ -85,9 +42,7 @@ def store(tmp_path_factory):
 @pytest.fixture
 def proxy(store):
     with StoreProxy(store) as server:
-        threading.Thread(target=server.serve_forever, daemon=True).start()
         yield server
-        server.shutdown()
 
 
 def test_stalled_copies_run_in_parallel_and_stop_neither_groups_nor_uploads(
@@ -103,8 +58,11 @@ def test_stalled_copies_run_in_parallel_and_stop_neither_groups_nor_uploads(
     original.close()
 
     with proxy.holding(COPY_REQUEST):
-        settings = {"millrace.remote.storage.restore.cluster": original.id}
-        cluster = start_cluster(**proxy.cluster_options(settings))
+        settings = {
+            "millrace.remote.storage.restore.cluster": original.id,
+            "millrace.remote.storage.restore.at": "newest-records",
+        }
+        cluster = start_cluster(**proxied_options(proxy, settings))
         proxy.wait_until_held(1)
         other = Partition.create(cluster, "other", {"retention.ms": 3_600_000})
         other.write_objects(3)
@@ -118,7 +76,7 @@ def test_stalled_copies_run_in_parallel_and_stop_neither_groups_nor_uploads(
 
 
 def test_lag_grows_while_a_leader_waits_for_a_listing(proxy, start_cluster):
-    cluster = start_cluster(**proxy.cluster_options())
+    cluster = start_cluster(**proxied_options(proxy))
     partition, node = Partition.create(cluster), cluster.nodes[1]
 
     def shows_lag():
@@ -145,10 +103,11 @@ def test_large_objects_are_streamed_from_another_bucket_in_parallel(proxy, store
 
     settings = {
         "millrace.remote.storage.restore.cluster": original.id,
+        "millrace.remote.storage.restore.at": "newest-records",
         "millrace.remote.storage.restore.url": url,
     }
     with proxy.holding(b"partNumber=1&"):
-        cluster = start_cluster(**proxy.cluster_options(settings))
+        cluster = start_cluster(**proxied_options(proxy, settings))
         proxy.wait_until_held(3)
         Partition.create(cluster, "other").write_objects(1)
 

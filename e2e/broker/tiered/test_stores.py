@@ -28,7 +28,7 @@ def test_upload_read_restore_and_delete(start_cluster, tmp_path, kind):
         partition.wait_until_remote()
         assert partition.read_values() == written
 
-        millrace(node, "restore server.properties --topic events --as copy")
+        millrace(node, "restore server.properties --at newest-records --topic events --as copy")
         directory = partition.directory(store)
         Admin(cluster).run("kafka-topics.sh", "--delete", "--topic", "events")
         wait_until("the objects are deleted", lambda: not store.keys(directory))

@@ -74,7 +74,7 @@ def test_new_cluster_is_restored_from_the_bucket(start_cluster, start_gateway, r
         extract(release, node, "bucket")
 
     cluster = start_cluster(GoldenCluster, cluster_id="cmVzdG9yZWQtY2x1c3Rlcg", prepare=prepare)
-    millrace(cluster.node, f"restore server.properties --cluster {CLUSTER_ID}")
+    millrace(cluster.node, f"restore server.properties --cluster {CLUSTER_ID} --at newest-records")
     assert_answers(cluster, release, "-tiered", *USER_APIS)
     assert_has_schema(start_gateway(cluster, registry=True))
 

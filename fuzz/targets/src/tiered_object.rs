@@ -1,8 +1,8 @@
-//! Fuzzes what tiered storage reads from the bucket: footers, manifests and blocks. Searches in any
-//! accepted manifest must end, and any accepted footer must restore a working partition.
+//! Fuzzes what tiered storage reads from the bucket: footers, manifests, blocks and restore points.
+//! Searches in any accepted manifest must end, and any accepted footer must restore a working partition.
 //!
 //! An input consists of sections between [`SEPARATOR`]s. The first section selects the arguments of
-//! the searches. Each other section is tried as a footer, as a manifest and as a block. The target
+//! the searches. Each other section is tried as a footer, as a manifest, as a block and as a point. The target
 //! adds valid checksums, and the accepted footers form the bucket in which the searches run.
 
 use crate::choices::Choices;
@@ -13,6 +13,7 @@ use millrace_common::ids::Offset;
 use millrace_common::ports::{BOOTSTRAP_TERM, Index, PreparedCommand, StateMachine as _, Term};
 use millrace_partition::{Command, Partition, RestoredLog, TieredCommand, TopicConfig};
 use millrace_tiered::footer::TRAILER_BYTES;
+use millrace_tiered::point::{PartitionBackup, PointName, RestorePoint, TopicBackup};
 use millrace_tiered::search::{self, ObjectRetention};
 use millrace_tiered::{Block, EpochRecord, Footer, FooterSource, FormatError};
 use millrace_tiered::{Manifest, ManifestEntry, ObjectName, ObjectWriter, sweep};
@@ -32,6 +33,7 @@ const MAX_SECTIONS: usize = 8;
 const MAX_FOOTER_READS: usize = 10_000;
 
 const MAGIC_AND_VERSION: &[u8] = b"MRT\x01";
+const POINT_MAGIC_AND_VERSION: &[u8] = b"MRP\x01";
 
 /// The log's entry size limit. Its value does not matter here.
 const MAX_ENTRY_BYTES: usize = 1 << 20;
@@ -72,7 +74,7 @@ impl FooterSource for FakeBucket<'_> {
     }
 }
 
-/// Returns true if every section is a valid footer, manifest or block.
+/// Returns true if every section is a valid footer, manifest, block or restore point.
 pub fn run(input: &[u8]) -> bool {
     let sections = split_sections(input);
     let mut choices = Choices::new(sections[0], 0);
@@ -93,7 +95,8 @@ pub fn run(input: &[u8]) -> bool {
         let footer = parse_footer(&with_trailer(section));
         let manifest = Manifest::from_bytes(section).ok();
         let is_block = check_as_block(section, query);
-        is_accepted &= footer.is_some() || manifest.is_some() || is_block;
+        let is_point = check_as_point(section, query);
+        is_accepted &= footer.is_some() || manifest.is_some() || is_block || is_point;
         footers.extend(footer.map(Arc::new));
         manifests.extend(manifest);
     }
@@ -136,7 +139,58 @@ pub fn seeds() -> Vec<Vec<u8>> {
         let cleared = manifest.cleared(Term(3)).to_bytes().to_vec();
         seeds.push([vec![0; 4], cleared].join(SEPARATOR));
     }
+    seeds.push([vec![0; 4], seed_point()].join(SEPARATOR));
     seeds
+}
+
+/// Returns a restore point with one partition, without its trailer.
+fn seed_point() -> Vec<u8> {
+    let mut partition = PartitionBackup::missing("it has no leader".to_owned());
+    partition.end = 2;
+    partition
+        .chain
+        .push(&seed_footer(&FakeBucket::new(&[]), &Manifest::default()));
+
+    let point = RestorePoint {
+        time_ms: 1000,
+        topics: vec![TopicBackup {
+            id: vec![7; 16],
+            directory: "topic".to_owned(),
+            partitions: vec![partition],
+        }],
+        ..RestorePoint::default()
+    };
+    let bytes = point.to_bytes();
+    bytes[..bytes.len() - size_of::<u32>() - POINT_MAGIC_AND_VERSION.len()].to_vec()
+}
+
+/// Returns true if the bytes are a restore point, from which later points and chains can continue.
+fn check_as_point(body: &[u8], query: Query) -> bool {
+    let _ = RestorePoint::from_bytes(Bytes::copy_from_slice(body));
+    let bytes = [body, &crc32c(body).to_be_bytes(), POINT_MAGIC_AND_VERSION].concat();
+    let Ok(point) = RestorePoint::from_bytes(bytes.into()) else {
+        return false;
+    };
+    assert_eq!(
+        RestorePoint::from_bytes(point.to_bytes()).as_ref(),
+        Ok(&point)
+    );
+    assert_eq!(
+        PointName::parse(&point.name().to_string()),
+        Some(point.name())
+    );
+
+    point
+        .clone()
+        .note_recoveries_since(&point, query.timestamp_ms);
+    for backup in point.topics.iter().flat_map(|topic| &topic.partitions) {
+        backup.chain.outweighs(backup.chain.bytes);
+        backup
+            .chain
+            .is_within_delete_retention(1000, query.timestamp_ms);
+        assert_eq!(backup.chain.first_manifest(1000).validate(), Ok(()));
+    }
+    true
 }
 
 /// Returns the footer of an object with two blocks that follows the objects in `manifest`.

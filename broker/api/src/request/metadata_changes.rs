@@ -155,11 +155,8 @@ impl Broker {
 
     /// Excludes brokers that appear to be down from automatic replica placement.
     fn exclude_down_brokers(&self, placement: &mut Placement) {
-        if let Placement::Automatic { down: away, .. } = placement {
-            let cluster = self.replicas.cluster();
-            let image = self.metadata.image();
-            let brokers = image.brokers.keys().copied();
-            *away = brokers.filter(|id| !cluster.may_be_up(*id)).collect();
+        if let Placement::Automatic { down, .. } = placement {
+            *down = self.replicas.cluster().down();
         }
     }
 }

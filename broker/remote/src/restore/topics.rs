@@ -89,7 +89,11 @@ impl RemoteStorage {
             name: topic.name.clone(),
             id,
             partitions: topic.partitions,
-            placement: Placement::automatic(replicas as u16, 0),
+            placement: Placement::Automatic {
+                replicas: replicas as u16,
+                seed: id.as_u64_pair().1,
+                down: self.replicas.cluster().down(),
+            },
             configs: topic.configs.clone(),
         };
         // A backup may be older than the setting. Without it, retention would ignore the objects.

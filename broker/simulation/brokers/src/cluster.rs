@@ -12,6 +12,7 @@ use millrace_server::identity;
 use millrace_server::server::{Server, StartOptions};
 use std::cell::{RefCell, RefMut};
 use std::collections::BTreeMap;
+use std::ops::RangeInclusive;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
@@ -22,8 +23,8 @@ pub const MIN_FREE_BYTES: u64 = 32 << 20;
 const PEER_PORT: u16 = 9093;
 const CLUSTER_ID: &str = "c2ltdWxhdGVkLWJyb2tlcg";
 
-/// The only broker of a cluster that is restored from the bucket, and the ID of that cluster.
-pub const RESTORED_BROKER: BrokerId = 100;
+/// The brokers of a cluster that is restored from the bucket, and the ID of that cluster.
+pub const RESTORED_BROKERS: RangeInclusive<BrokerId> = 101..=103;
 const RESTORED_CLUSTER_ID: &str = "cmVzdG9yZWQtY2x1c3Rlcg";
 
 const BACKUP_INTERVAL_MS: u64 = 3_000;
@@ -123,7 +124,7 @@ impl Cluster {
         };
         let machines = plan
             .brokers()
-            .chain([RESTORED_BROKER])
+            .chain(RESTORED_BROKERS)
             .map(|broker| (broker, new_machine(broker)));
         Cluster {
             plan,
@@ -176,11 +177,13 @@ impl Cluster {
         machine.process = Some(BrokerProcess { id, shutdown });
     }
 
-    /// Replaces the [`RESTORED_BROKER`] with one that restores the cluster to `time`.
+    /// Replaces the [`RESTORED_BROKERS`] with a cluster that restores the original one to `time`.
     pub fn start_restored(&self, time: Timestamp) {
-        self.replace_volumes(RESTORED_BROKER);
-        self.machine(RESTORED_BROKER).restores_to = Some(time);
-        self.start(RESTORED_BROKER);
+        RESTORED_BROKERS.for_each(|broker| self.replace_volumes(broker));
+        for broker in RESTORED_BROKERS {
+            self.machine(broker).restores_to = Some(time);
+            self.start(broker);
+        }
     }
 
     /// Returns the broker's process, if it has one, and keeps the broker from being restarted.
@@ -280,7 +283,7 @@ fn load_config(
     let log_dirs = Vec::from_iter(volumes.0.keys().map(|path| path.display().to_string()));
     let voter = |id| format!("{id}@{}:{PEER_PORT}", host_of(id));
     let controllers = match restores_to {
-        Some(_) => broker..=broker,
+        Some(_) => RESTORED_BROKERS,
         None => 1..=plan.controller_count,
     };
     let voters = Vec::from_iter(controllers.clone().map(voter));
@@ -340,7 +343,7 @@ async fn serve(
     volumes: MountedVolumes,
     shutdown: CancellationToken,
 ) {
-    let cluster_id = if config.node_id == RESTORED_BROKER {
+    let cluster_id = if RESTORED_BROKERS.contains(&config.node_id) {
         RESTORED_CLUSTER_ID
     } else {
         CLUSTER_ID

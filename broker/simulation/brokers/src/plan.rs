@@ -102,9 +102,9 @@ impl Plan {
             topics.retain(|topic| topic.name != PAIRS_TOPIC);
         }
 
-        let restore_window = match seed % 10 {
+        let restore_window = match seed % 20 {
             0 => Some(Duration::from_hours(1)),
-            5 => Some(Duration::from_secs(20)),
+            10 => Some(Duration::from_secs(20)),
             _ => None,
         };
 

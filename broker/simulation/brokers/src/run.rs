@@ -90,10 +90,14 @@ pub fn run(plan: Plan) -> ! {
 
         let mut runtime = tokio::runtime::Builder::new_current_thread();
         let runtime = runtime.enable_all().build().expect("a runtime");
-        LocalSet::new().block_on(&runtime, async {
-            run_phases(world).await;
-            output::finish(Ok(()))
-        })
+        LocalSet::new().block_on(&runtime, run_phases(world));
+
+        // The clients of the original cluster have ended with their `LocalSet`.
+        if plan.restore_window.is_some() {
+            tracing::info!("phase: restores");
+            runtime.block_on(restore_points::check_every_point(world));
+        }
+        output::finish(Ok(()))
     })
 }
 
@@ -157,11 +161,6 @@ async fn run_phases(world: &'static World) {
     records::check_all_replicas(world).await;
     repair::wait_until_repaired(world).await;
     world.ledger().log_totals();
-
-    if plan.restore_window.is_some() {
-        tracing::info!("phase: restores");
-        restore_points::check_every_point(world).await;
-    }
 }
 
 async fn bootstrap(world: &'static World) {

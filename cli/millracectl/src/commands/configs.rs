@@ -141,7 +141,7 @@ pub async fn alter_brokers(
         .iter()
         .any(|change| affects_retention(change.name()))
     {
-        session.confirm("change the default retention, which can delete records,")?;
+        session.confirm("change how records are kept or backed up, which can delete some,")?;
     }
 
     kafka.alter_configs(&resource, &changes, false).await?;

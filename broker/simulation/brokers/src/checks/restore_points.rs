@@ -2,7 +2,7 @@
 //! [`pipeline`] then finishes its work there, and must get the results that its input calls for.
 
 use crate::clients::{RECOVERY_LIMIT, eventually, new_client};
-use crate::cluster::RESTORED_BROKER;
+use crate::cluster::RESTORED_BROKERS;
 use crate::run::World;
 use crate::workload::pipeline;
 use anyhow::{Context as _, ensure};
@@ -27,7 +27,7 @@ pub async fn check_every_point(world: &World) {
     for point in points {
         let time = Timestamp::from_millisecond(point.time_ms).expect("a valid time");
         world.cluster.start_restored(time);
-        let client = || new_client([RESTORED_BROKER]);
+        let client = || new_client(RESTORED_BROKERS);
         let has_pipeline = eventually("the restored cluster serves", RECOVERY_LIMIT, async || {
             let topics = client().list_topics().await?;
             let names: BTreeSet<&str> = topics.iter().map(|topic| &*topic.name).collect();
