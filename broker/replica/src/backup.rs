@@ -27,8 +27,8 @@ pub struct BackupHold(Arc<AwaitedSince>);
 /// The rounds of log compaction on one replica since it started.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct CompactionProgress {
-    pub started_rounds: u64,
-    pub finished_rounds: u64,
+    /// The number of rounds that have begun.
+    pub rounds: u64,
     /// No round has looked at the records from this offset on.
     pub reach: Offset,
 }
@@ -39,15 +39,6 @@ pub(super) struct BackupState {
     /// When the cleaner first gave way to a hold since its last round.
     compaction_deferred_at: Option<Instant>,
     compaction: CompactionProgress,
-}
-
-/// A round of compaction that is running. Dropping it records the end of the round.
-pub(super) struct CompactionRound<'a>(&'a SharedPartition);
-
-impl Drop for CompactionRound<'_> {
-    fn drop(&mut self) {
-        self.0.backup.lock().compaction.finished_rounds += 1;
-    }
 }
 
 impl BackupHold {
@@ -72,8 +63,8 @@ impl SharedPartition {
         has_free_space.then_some(BackupHold(hold))
     }
 
-    /// Begins a round that may compact the records below `reach`, unless it must give way.
-    pub fn begin_compaction(&self, reach: Offset) -> Option<CompactionRound<'_>> {
+    /// Begins a round that may compact the records below `reach`, or returns false if it must give way.
+    pub fn begin_compaction(&self, reach: Offset) -> bool {
         let ignores_backup = injected::is_active(InjectedBug::CompactionBeforeBackup);
         let hold = self.active_hold().filter(|_| !ignores_backup);
 
@@ -85,16 +76,16 @@ impl SharedPartition {
                 .compaction_deferred_at
                 .get_or_insert_with(Instant::now);
             if deferred_at.elapsed() < MAX_DELAY {
-                return None;
+                return false;
             }
         }
 
         state.compaction_deferred_at = None;
-        state.compaction.started_rounds += 1;
+        state.compaction.rounds += 1;
         if !ignores_backup {
             state.compaction.reach = state.compaction.reach.max(reach);
         }
-        Some(CompactionRound(self))
+        true
     }
 
     /// Waits until a backup has uploaded the records that it needs, or has had its time to do so.

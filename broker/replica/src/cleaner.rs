@@ -188,9 +188,9 @@ fn compact_partition(
         return Ok(None);
     };
     let mut params = compaction_params(shared, state, options);
-    let Some(_round) = shared.begin_compaction(params.last_stable) else {
+    if !shared.begin_compaction(params.last_stable) {
         return Ok(None);
-    };
+    }
 
     // Ignore errors: a failure is already logged, or the partition was deleted. The runs that are
     // already sealed can still be compacted.

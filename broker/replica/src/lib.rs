@@ -69,6 +69,7 @@ pub use disk_latency::HUNG_READ_THRESHOLD;
 pub use groups::LeadershipOp;
 pub use handle::{AppendError, PartitionHandle, ReadError};
 pub use maintenance::MaintenanceOptions;
+pub use millrace_storage::purge::PurgeMark;
 pub use network::{Network, NoNetwork, RaftTransport, SharedNetwork};
 pub use next_record::NextRecord;
 pub use producer_eviction::ProducerLimit;

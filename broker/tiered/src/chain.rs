@@ -11,6 +11,7 @@
 
 use crate::manifest::FooterLocation;
 use crate::{Footer, Manifest, ManifestEntry};
+use millrace_wire::batch::headers;
 use serde::{Deserialize, Serialize};
 
 /// When a chain's size is compared with its partition's, each object counts for this much more than
@@ -41,9 +42,26 @@ pub struct Chain {
     /// When the chain was begun, in Unix time.
     #[prost(int64, tag = "7")]
     pub begun_ms: i64,
-    /// When the chain last had all records of its partition, or else `begun_ms`.
-    #[prost(int64, tag = "8")]
-    pub caught_up_ms: i64,
+    /// The last batch of the newest object, by which a new leader recognizes its own log.
+    #[prost(message, required, tag = "8")]
+    pub last_batch: BatchFingerprint,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, prost::Message, Serialize, Deserialize)]
+pub struct BatchFingerprint {
+    #[prost(int64, tag = "1")]
+    pub base_offset: i64,
+    #[prost(fixed32, tag = "2")]
+    pub crc: u32,
+}
+
+impl BatchFingerprint {
+    pub fn of_last(batches: &[u8]) -> Option<BatchFingerprint> {
+        headers(batches).last().map(|batch| BatchFingerprint {
+            base_offset: batch.base_offset,
+            crc: batch.crc,
+        })
+    }
 }
 
 impl Chain {
@@ -57,7 +75,7 @@ impl Chain {
             end: start,
             bytes: 0,
             begun_ms: now_ms,
-            caught_up_ms: now_ms,
+            last_batch: BatchFingerprint::default(),
         }
     }
 
@@ -111,12 +129,5 @@ impl Chain {
             .bytes
             .saturating_add(objects.saturating_mul(OBJECT_OVERHEAD_BYTES));
         weight > 2 * partition_bytes + SLACK_BYTES
-    }
-
-    /// Returns true if compaction cannot have removed a tombstone or a transaction marker that the
-    /// chain has yet to read. Like a consumer, it has `delete.retention.ms` to reach them. Half of
-    /// that is left for the differences between the brokers' clocks.
-    pub fn is_within_delete_retention(&self, delete_retention_ms: i64, now_ms: i64) -> bool {
-        now_ms.abs_diff(self.caught_up_ms) < delete_retention_ms.unsigned_abs() / 2
     }
 }

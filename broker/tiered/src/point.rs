@@ -209,7 +209,7 @@ impl RestorePoint {
                 .into_iter()
                 .flat_map(|topic| &topic.partitions);
             let mut pairs = earlier.zip(&topic.partitions);
-            pairs.any(|(old, new)| old.end > 0 && old.recovery_term != new.recovery_term)
+            pairs.any(|(old, new)| new.may_have_lost_records_of(old))
         });
 
         self.recovery = previous.recovery;
@@ -270,6 +270,12 @@ impl PartitionBackup {
     pub fn chain_start(&self) -> Offset {
         let tiered_end = self.tiered.map_or(0, |tiered| tiered.end);
         Offset(self.log_start.max(tiered_end))
+    }
+
+    /// A log also gets shorter without a recovery if the brokers return to old volume snapshots.
+    fn may_have_lost_records_of(&self, earlier: &PartitionBackup) -> bool {
+        let is_shorter = self.end < earlier.end && !self.lacks_local_records;
+        is_shorter || earlier.end > 0 && self.recovery_term != earlier.recovery_term
     }
 
     fn is_valid(&self) -> bool {

@@ -26,6 +26,8 @@ FAST_TASKS = {
     "millrace.remote.storage.delete.delay.ms": 500,
     "millrace.deleted.topic.retention.ms": 500,
 }
+# The only restore point is then that of the empty cluster, which adds no objects to the topics.
+RARE_POINTS = {"millrace.remote.storage.backup.interval.ms": 3_600_000}
 # Every record is uploaded, and then dropped from the disks, within a few tasks.
 TIERED = {
     "remote.storage.enable": "true",

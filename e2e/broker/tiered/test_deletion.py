@@ -9,6 +9,7 @@ from harness.faults import BROKER_DOWN
 from harness.metrics import metric
 
 from .commands import RESTORE_TOPIC, follow
+from .support import RARE_POINTS
 from .support import (
     EARLIEST,
     LATEST_TIERED,
@@ -112,7 +113,7 @@ def test_purged_records_are_not_restored_after_the_retention_is_raised(start_tie
 
 
 def test_slow_partition_uploads_once_in_segment_ms_while_its_records_expire(start_tiered):
-    cluster = start_tiered()
+    cluster = start_tiered(RARE_POINTS)
     config = {"retention.ms": 3000, "segment.ms": 2000, "local.retention.bytes": -2}
     partition = Partition.create(cluster, config=config)
     started = time.monotonic()

@@ -186,7 +186,7 @@ def test_topic_and_partition_that_the_survivor_never_saw_are_restored(cluster, b
     Partition(cluster, "unseen").write_objects(1, seed=3)
     create_topic(cluster, "after-recovery")
     wait_for_backup(bucket, b"after-recovery", "/metadata/")
-    report = millrace(node, "restore server.properties --topic unseen --as newest --dry-run")
+    report = millrace(node, "restore server.properties --at newest-records --topic unseen --as newest --dry-run")
     assert follow_hint(cluster, report) == unseen
 
 

@@ -20,6 +20,7 @@ from .support import (
     EARLIEST,
     KAFKA_STORAGE_ERROR,
     LATEST,
+    RARE_POINTS,
     DirectoryBucket,
     Partition,
     alter_topic,
@@ -253,7 +254,7 @@ def test_restore_of_a_topic_names_an_older_backup_format(start_tiered, bucket):
     for backup in bucket.directory.glob("**/metadata/*"):
         backup.write_text("millrace-metadata 1\n")
 
-    command = f"restore server.properties --topic orders --cluster={original.id}"
+    command = f"restore server.properties --at newest-records --topic orders --cluster={original.id}"
     error = millrace(start_tiered().nodes[1], command, succeeds=False)
 
     assert 'has format "millrace-metadata 1"' in error
@@ -407,7 +408,7 @@ def test_open_transaction_does_not_delay_the_backup_of_other_groups(start_tiered
 
 
 def test_corrupt_backup_of_the_schemas_is_replaced_by_the_previous_one(start_tiered, bucket):
-    original = start_tiered()
+    original = start_tiered(RARE_POINTS)
     create_topic(original, "_schemas", config={"cleanup.policy": "compact"})
     for value in (b"first-schema", b"second-schema"):
         Partition(original, "_schemas").write([{"key": value[:1], "value": value}])

@@ -12,7 +12,7 @@ from harness import wait_until
 from harness.faults import BUCKET_UNAVAILABLE
 from harness.metrics import metric
 from harness.s3 import S3Server
-from harness.s3_proxy import StoreProxy
+from harness.s3_proxy import HOLD_TIMEOUT_S, StoreProxy
 from harness.topic_data import commit, committed
 
 from .commands import RESTORE_TOPIC, follow

@@ -2,10 +2,12 @@
 
 import re
 import shlex
+import shutil
 import threading
 from collections import Counter
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing, contextmanager
+from datetime import datetime
 
 import pytest
 from broker.undo.support import Ctl
@@ -286,8 +288,76 @@ def test_trimmed_records_stay_until_their_points_have_ended(start_with_ctl, buck
     ctl.run(f"cluster alter --yes --config {PREFIX}.window.ms=0")
     wait_until("the record is deleted", lambda: not has_secret())
     assert "its oldest is" in restore_orders(cluster, time, succeeds=False)
+    ctl.run(f"cluster alter --yes --config {PREFIX}.window.ms=1h")
     restore_orders(cluster, create_point(ctl))
     assert Partition(cluster, "orders-restored").read() == [(1, b"public")]
+
+
+def test_key_stays_deleted_if_its_tombstone_was_purged_between_two_points(start_with_ctl):
+    cluster, ctl = start_with_ctl()
+    create_topic(cluster, "orders", config=COMPACTED | {"delete.retention.ms": 86_400_000})
+    write(cluster, "orders", [{"key": key, "value": "value"} for key in ("erased", "kept")])
+    create_point(ctl)
+
+    alter_topic(cluster, "orders", "delete.retention.ms=0")
+    write(cluster, "orders", [{"key": "erased", "value": None}, {"key": "kept", "value": "new"}])
+    wait_until("the key is erased", lambda: len(Partition(cluster, "orders").read()) == 1)
+    alter_topic(cluster, "orders", "delete.retention.ms=86400000")
+    restore_orders(cluster, create_point(ctl))
+    assert read_committed(cluster, "orders-restored").keys() == {b"kept"}
+
+
+def test_points_follow_the_log_after_a_return_to_a_volume_snapshot(start_with_ctl, tmp_path):
+    cluster, ctl = start_with_ctl()
+    create_topic(cluster, "orders")
+    node, orders = cluster.nodes[1], Partition(cluster, "orders")
+    orders.write([b"shared"])
+    node.stop()
+    shutil.copytree(node.directory / "data", tmp_path / "snapshot")
+    node.start()
+    orders.write([b"lost"])
+    create_point(ctl)
+
+    node.stop()
+    shutil.rmtree(node.directory / "data")
+    (tmp_path / "snapshot").rename(node.directory / "data")
+    node.start()
+    for value in (b"new", b"newer"):
+        orders.write([value])
+    restore_orders(cluster, create_point(ctl))
+    assert Partition(cluster, "orders-restored").read_values() == [b"shared", b"new", b"newer"]
+
+
+def test_listed_topic_keeps_its_points_when_tiering_is_disabled(start_with_ctl, bucket):
+    cluster, ctl = start_with_ctl()
+    written = Partition.create(cluster, "orders").write_objects(2)
+    time = create_point(ctl)
+    before = topic_keys(bucket)
+
+    alter_topic(cluster, "orders", "remote.storage.enable=false,remote.log.delete.on.disable=true")
+    assert_stays("the objects stay", lambda: before <= topic_keys(bucket), 2)
+    restore_orders(cluster, time)
+    assert Partition(cluster, "orders-restored").read_values() == written
+
+
+def test_point_keeps_a_topic_that_the_points_before_and_after_it_lack(start_with_ctl, bucket):
+    cluster, ctl = start_with_ctl()
+    create_topic(cluster, "orders")
+    write(cluster, "orders", [b"value"])
+    times = []
+    for pattern in ("*", "other", "*", "other"):
+        ctl.run(f"cluster alter --yes --config '{PREFIX}.topics={pattern}'")
+        times.append(create_point(ctl))
+
+    # Ending the earlier points makes the second the oldest.
+    for point in ctl.json("restore-point list"):
+        if point["time"] < times[1]:
+            time_ms = round(1000 * datetime.fromisoformat(point["time"]).timestamp())
+            next(bucket.directory.glob(f"*/points/{time_ms}")).unlink()
+    create_point(ctl)
+    assert_stays("an object stays", lambda: topic_keys(bucket), 2)
+    restore_orders(cluster, times[2])
+    assert Partition(cluster, "orders-restored").read_values() == [b"value"]
 
 
 def test_deleted_topic_stays_in_its_points_unless_it_is_purged(start_with_ctl, bucket):
@@ -350,7 +420,8 @@ def test_broken_bucket_stops_neither_writes_nor_trims_and_the_last_point_stays(
     create_topic(cluster, "orders")
     orders = Partition(cluster, "orders")
     orders.write([b"backed up"])
-    create_point(ctl)
+    ctl.run(f"cluster alter --yes --config {PREFIX}.window.ms=1h")
+    time = create_point(ctl)
 
     # A file in the place of the directory makes every request fail.
     (directory,) = bucket.directory.iterdir()
@@ -365,6 +436,8 @@ def test_broken_bucket_stops_neither_writes_nor_trims_and_the_last_point_stays(
     moved.rename(directory)
     restore_orders(cluster, create_point(ctl))
     assert Partition(cluster, "orders-restored").read() == [(2, b"kept")]
+    millrace(cluster.nodes[1], f"restore server.properties --at {time} --topic orders --as old")
+    assert Partition(cluster, "old").read_values() == [b"backed up"]
 
 
 @pytest.mark.expect_warnings("tiered storage:")

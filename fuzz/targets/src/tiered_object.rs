@@ -185,9 +185,6 @@ fn check_as_point(body: &[u8], query: Query) -> bool {
         .note_recoveries_since(&point, query.timestamp_ms);
     for backup in point.topics.iter().flat_map(|topic| &topic.partitions) {
         backup.chain.outweighs(backup.chain.bytes);
-        backup
-            .chain
-            .is_within_delete_retention(1000, query.timestamp_ms);
         assert_eq!(backup.chain.first_manifest(1000).validate(), Ok(()));
     }
     true

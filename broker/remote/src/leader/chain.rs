@@ -10,9 +10,11 @@ use crate::points::catalog::KeptPoints;
 use crate::{blocking, stats};
 use futures_util::TryStreamExt as _;
 use millrace_common::ids::Offset;
+use millrace_common::ports::PeerId;
 use millrace_limits::Reservation;
-use millrace_process::clock::{self, now_ms};
-use millrace_replica::BackupHold;
+use millrace_process::clock::now_ms;
+use millrace_replica::{BackupHold, PurgeMark};
+use millrace_tiered::chain::BatchFingerprint;
 use millrace_tiered::point::chain_directory;
 use millrace_tiered::schedule::MAX_OBJECT_BYTES;
 use millrace_tiered::writer::BLOCK_BYTES;
@@ -25,14 +27,17 @@ const BACKLOG_HOLDER: &str = "backup backlog";
 const POINT_HOLDER: &str = "restore point";
 const AWAITED_HOLDER: &str = "awaited backup";
 
+/// How long compaction keeps the tombstones that a new chain has yet to reach, after each object.
+const PURGE_HOLD_MS: i64 = 60_000;
+
 /// A chain, and what its leader knows about the compaction of the records in it.
 #[derive(Clone, Copy)]
 pub(super) struct OpenChain {
     pub chain: Chain,
-    /// The rounds of compaction that this replica had run when the chain began, and when it last
-    /// had all records. They are `None` if that was on another replica.
+    /// The rounds of compaction that this replica had begun before the chain, if it began here.
     rounds_at_begin: Option<u64>,
-    rounds_at_catch_up: Option<u64>,
+    /// This replica's purges when the chain was last known to have missed none.
+    checked_purges: Option<PurgeMark>,
     /// The records in the chain may have been compacted with those below this offset.
     pub compaction_reach: Offset,
 }
@@ -42,7 +47,7 @@ impl OpenChain {
         OpenChain {
             chain,
             rounds_at_begin: None,
-            rounds_at_catch_up: None,
+            checked_purges: None,
             compaction_reach: Offset(0),
         }
     }
@@ -51,10 +56,10 @@ impl OpenChain {
         Offset(self.chain.end)
     }
 
-    /// Records that the chain has all records which the partition had at that time.
-    pub fn note_caught_up(&mut self, time_ms: i64, compaction_rounds: u64) {
-        self.chain.caught_up_ms = time_ms;
-        self.rounds_at_catch_up = Some(compaction_rounds);
+    /// Returns true if the partition still has every tombstone and transaction marker that the chain
+    /// has yet to read. Without one of them, a restore would bring back deleted or aborted records.
+    fn has_missed_no_purge(&self, purges: PurgeMark) -> bool {
+        purges.purged_to <= self.end() || self.checked_purges == Some(purges)
     }
 }
 
@@ -71,17 +76,47 @@ pub(super) struct ChainState {
 
 impl Pass {
     /// Returns the partition's chain. A new leader continues that of the newest point.
-    pub(super) fn current_chain(&self, kept: &KeptPoints) -> OpenChain {
+    pub(super) async fn current_chain(&self, kept: &KeptPoints) -> Result<OpenChain, TaskError> {
+        // Once a point has lacked the partition, a sweep may delete the chains from before it.
         let newest = kept.newest_backup(self.topic.topic.id, self.index);
-        let newest = newest.cloned().unwrap_or_default();
+        let newest_ms = kept.newest.as_ref().map_or(0, |point| point.time_ms);
+        let previous = newest.map(|backup| backup.chain).unwrap_or(Chain {
+            first_sequence: newest_ms.unsigned_abs(),
+            next_sequence: newest_ms.unsigned_abs(),
+            ..Chain::default()
+        });
 
         // An older chain would lower the first sequence number, and lose its objects to a sweep.
         let own = self.state.lock().chains.current;
-        match own {
-            Some(own) if own.chain.first_sequence >= newest.chain.first_sequence => own,
-            _ if newest.recovery_term == self.recovery_term().0 => OpenChain::adopt(newest.chain),
-            _ => self.begin_chain(&newest.chain, Offset(0)),
+        if let Some(own) = own.filter(|own| own.chain.first_sequence >= previous.first_sequence) {
+            return Ok(own);
         }
+
+        let is_same_log =
+            newest.is_some_and(|backup| backup.recovery_term == self.recovery_term().0);
+        let chain = if is_same_log && self.has_last_batch_of(&previous).await? {
+            OpenChain::adopt(previous)
+        } else {
+            self.begin_chain(&previous, Offset(0))
+        };
+        self.store_chain(chain);
+        Ok(chain)
+    }
+
+    /// Returns true if this replica has the batch with which the chain ends. After a return to old
+    /// snapshots of all volumes, nothing else shows that other records have taken its offsets.
+    async fn has_last_batch_of(&self, chain: &Chain) -> Result<bool, TaskError> {
+        let positions = self.positions()?;
+        let from = Offset(chain.last_batch.base_offset).max(positions.local_start);
+        let end = Offset(chain.end);
+        if chain.head.is_none() || from >= end || end > positions.high_watermark {
+            return Ok(false);
+        }
+
+        let _permit = self.storage.leaders.measurements.acquire().await;
+        let handle = self.handle.clone();
+        let batch = blocking(move || handle.read_below(from, end, 1)).await??;
+        Ok(BatchFingerprint::of_last(&batch) == Some(chain.last_batch))
     }
 
     pub(super) fn store_chain(&self, chain: OpenChain) {
@@ -91,13 +126,9 @@ impl Pass {
     }
 
     fn begin_chain(&self, previous: &Chain, start: Offset) -> OpenChain {
-        // A round that is still running counts as one after the beginning.
-        let rounds = Some(self.handle.compaction_progress().finished_rounds);
         OpenChain {
-            chain: previous.successor(start.0, now_ms()),
-            rounds_at_begin: rounds,
-            rounds_at_catch_up: rounds,
-            compaction_reach: Offset(0),
+            rounds_at_begin: Some(self.handle.compaction_progress().rounds),
+            ..OpenChain::adopt(previous.successor(start.0, now_ms()))
         }
     }
 
@@ -105,20 +136,19 @@ impl Pass {
         Ok(chain_directory(&self.topic_directory().await?, self.index))
     }
 
-    /// Returns true if the partition still has every tombstone and transaction marker that the chain
-    /// has yet to read. Without one of them, a restore would bring back deleted or aborted records.
-    fn can_continue(&self, open: &OpenChain) -> bool {
-        let config = self.handle.config();
-        let is_untouched = match open.rounds_at_catch_up {
-            Some(rounds) => rounds == self.handle.compaction_progress().started_rounds,
-            None => !config.cleanup_policy.is_compact(),
-        };
-        let retention_ms = config.delete_retention_ms;
-        is_untouched
-            || clock::is_trusted()
-                && open
-                    .chain
-                    .is_within_delete_retention(retention_ms, now_ms())
+    /// Returns the replica's purges. While the chain is `behind` them, any further purge would make
+    /// it start over, so this postpones them, as the transfer of a snapshot does.
+    async fn check_purges(&self, behind: Option<Offset>) -> Result<PurgeMark, TaskError> {
+        let handle = self.handle.clone();
+        let checked = blocking(move || {
+            let purged_to = handle.purge_mark()?.purged_to;
+            match behind.filter(|from| *from < purged_to) {
+                Some(from) => handle.hold_purges(PeerId::NONE, from, PURGE_HOLD_MS)?,
+                None => handle.hold_purges(PeerId::NONE, purged_to, 0)?,
+            }
+            handle.purge_mark()
+        });
+        checked.await?.map_err(TaskError::other)
     }
 
     /// Makes the chain begin at `start`, or as close to it as the records allow. Returns its
@@ -131,10 +161,11 @@ impl Pass {
     ) -> Result<Option<Manifest>, TaskError> {
         let first_available = start.max(self.positions()?.local_start);
         let must_grow = open.end() < upto;
+        let purges = self.check_purges(None).await?;
         let is_usable = open.chain.head.is_some()
             && open.chain.start <= first_available.0
             && open.end() > start
-            && (!must_grow || open.end() >= first_available && self.can_continue(open));
+            && (!must_grow || open.end() >= first_available && open.has_missed_no_purge(purges));
 
         if let Some(head) = open.chain.head.filter(|_| is_usable) {
             if !must_grow && open.chain.start >= start.0 {
@@ -166,6 +197,7 @@ impl Pass {
         }
 
         *open = self.begin_chain(&open.chain, first_available);
+        open.checked_purges = Some(purges);
         Ok((open.end() < upto).then(|| open.chain.first_manifest(now_ms())))
     }
 
@@ -205,7 +237,8 @@ impl Pass {
         let mut upload = storage.begin_upload(&directory, writer, memory);
 
         let mut from = open.end();
-        let mut has_records = false;
+        let mut last_batch = None;
+        self.check_purges(Some(from)).await?;
         while from < upto && !upload.writer.is_full(max_bytes) {
             self.positions()?;
             let handle = self.handle.clone();
@@ -215,22 +248,25 @@ impl Pass {
                 from = upto;
             } else {
                 // A restore learns the outcome of each transaction from its marker.
+                last_batch = BatchFingerprint::of_last(&records);
                 upload.push(records, &[]).await?;
                 from = upload.writer.next_offset();
-                has_records = true;
             }
         }
 
         // The reads count only if this replica has led throughout, and lost no tombstone meanwhile.
         self.positions()?;
-        if !self.can_continue(open) {
+        let purges = self.check_purges((from < upto).then_some(from)).await?;
+        if !open.has_missed_no_purge(purges) {
             return Err(TaskError::Interrupted);
         }
         let compaction_reach = self.handle.compaction_progress().reach;
-        if has_records {
+        if let Some(last_batch) = last_batch {
             open.chain.push(&upload.finish(Vec::new()).await?);
+            open.chain.last_batch = last_batch;
         }
         open.chain.end = from.0;
+        open.checked_purges = Some(purges);
         open.compaction_reach = compaction_reach;
         Ok(())
     }
@@ -267,7 +303,7 @@ impl Pass {
         while self.can_upload() && !participant.is_waiting_for(self.handle.group(), self.term) {
             let positions = self.positions()?;
             let start = positions.upload_start();
-            let mut open = self.current_chain(kept);
+            let mut open = self.current_chain(kept).await?;
 
             // The first estimate may be much too high, but costs nothing.
             let from = open.end().max(start);
@@ -300,8 +336,6 @@ impl Pass {
         let has_caught_up = replacement.end() >= current.end();
         self.state.lock().chains.replacement = (is_newer && !has_caught_up).then_some(replacement);
         if is_newer && has_caught_up {
-            replacement.chain.caught_up_ms = current.chain.caught_up_ms;
-            replacement.rounds_at_catch_up = current.rounds_at_catch_up;
             self.store_chain(replacement);
         }
         Ok(true)
@@ -311,7 +345,7 @@ impl Pass {
     /// has removed, or any such records that the user wants erased.
     pub(super) fn plan_replacement(&self, open: &OpenChain) {
         let chain = &open.chain;
-        let rounds = self.handle.compaction_progress().started_rounds;
+        let rounds = self.handle.compaction_progress().rounds;
         let is_compacted = self.handle.config().cleanup_policy.is_compact()
             && open.rounds_at_begin != Some(rounds);
         let partition_bytes = if is_compacted {
@@ -375,10 +409,6 @@ impl Pass {
         let chains = &mut self.state.lock().chains;
         chains.swept_to = needed_from;
         chains.is_emptied = is_dropped && needed.is_empty();
-        if is_dropped {
-            chains.current = None;
-            chains.replacement = None;
-        }
         Ok(())
     }
 }

@@ -77,10 +77,12 @@ impl Pass {
         self.sweep_if_due().await
     }
 
-    /// Returns the sequence number from which restore points may need the partition's objects. The
-    /// user's request to delete all objects overrides them.
+    /// Returns the sequence number from which restore points may need the partition's objects.
+    /// Disabling tiered storage overrides them, unless the topic is still listed for backup.
     fn first_sequence_of_points(&self) -> u64 {
-        if !self.topic.config.tiering.is_enabled && !self.manifest().has_objects() {
+        let is_disabled = !self.topic.config.tiering.is_enabled && !self.manifest().has_objects();
+        let config = self.storage.current_config();
+        if is_disabled && !config.lists_for_backup(&self.topic.topic.name) {
             return u64::MAX;
         }
         let kept = self.storage.points.kept().unwrap_or_default();

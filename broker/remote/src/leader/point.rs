@@ -57,6 +57,7 @@ impl Pass {
             let groups = cut.groups.as_ref().ok_or_else(not_loaded)?;
             self.back_up_groups(cut, groups, &kept, &mut backup).await?;
         } else {
+            self.check_is_same_store(cut.start.log_start).await?;
             self.add_tiered_prefix(cut, &mut backup)?;
             self.add_chain(cut, &kept, &mut backup).await?;
         }
@@ -122,7 +123,7 @@ impl Pass {
     ) -> Result<(), TaskError> {
         let start = backup.chain_start();
         let end = Offset(backup.end);
-        let mut open = self.current_chain(kept);
+        let mut open = self.current_chain(kept).await?;
         let mut interruptions = 0;
         loop {
             let hold = Some(&cut.start.hold);
@@ -137,8 +138,6 @@ impl Pass {
                 Err(error) => return Err(error),
             }
         }
-        open.note_caught_up(cut.taken_ms, cut.compaction_rounds);
-        self.store_chain(open);
         self.plan_replacement(&open);
 
         // A value may have been displaced by a later one, or by one that the restore would abort.
@@ -180,7 +179,7 @@ impl Pass {
         kept: &KeptPoints,
         backup: &mut PartitionBackup,
     ) -> Result<(), TaskError> {
-        let mut open = self.current_chain(kept);
+        let mut open = self.current_chain(kept).await?;
         let current = UploadedGroups {
             high_watermark: cut.end,
             share_groups: groups.share_groups.clone(),

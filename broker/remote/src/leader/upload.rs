@@ -37,7 +37,7 @@ impl Pass {
 
     /// Fails if the partition has records in a bucket, but this one has none of its objects. An
     /// upload would then split the log between two stores. This lists the objects once in a term.
-    async fn check_is_same_store(&self, log_start: Offset) -> Result<(), TaskError> {
+    pub(super) async fn check_is_same_store(&self, log_start: Offset) -> Result<(), TaskError> {
         let bucket = &self.storage.bucket;
         let manifest = self.manifest();
         let has_records = manifest.has_objects() && log_start < manifest.end_offset();

@@ -3,7 +3,7 @@
 
 use crate::bucket::Bucket;
 use crate::error::TaskError;
-use crate::{RemoteStorage, StoreError, blocking};
+use crate::{FailureReason, RemoteStorage, StoreError, blocking};
 use bytes::Bytes;
 use millrace_metadata::backup::MAX_FILE_BYTES;
 use millrace_tiered::{PartitionBackup, PointName, RestorePoint};
@@ -123,8 +123,8 @@ impl RemoteStorage {
                 metadata: Bytes::new(),
                 ..point
             }))),
-            Err(error) if error.is_damage() => {
-                self.report("cannot read a restore point", &error);
+            Err(TaskError::Store(error)) if error.reason == FailureReason::Corrupt => {
+                self.report("cannot read a restore point", &error.into());
                 Ok(None)
             }
             Err(error) => Err(error),

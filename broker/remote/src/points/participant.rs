@@ -41,9 +41,7 @@ pub(crate) struct Cut {
     pub last_stable: Offset,
     /// The end of the leader's log. Its last records may not have been committed yet.
     pub end: Offset,
-    /// The leader's clock and its rounds of compaction, from just before it read `end`.
     pub taken_ms: i64,
-    pub compaction_rounds: u64,
     /// Present for a partition of the offsets topic.
     pub groups: Option<GroupsCut>,
 }
@@ -305,7 +303,6 @@ impl RemoteStorage {
 
         self.for_each_backed_up(|topic, index, handle| {
             let group = handle.group();
-            let compaction_rounds = handle.compaction_progress().started_rounds;
             let positions = handle.positions();
 
             // A leader that was elected since `Begin` knows the log start only if it never moved.
@@ -340,7 +337,6 @@ impl RemoteStorage {
                 last_stable: positions.last_stable,
                 end,
                 taken_ms,
-                compaction_rounds,
                 groups: None,
             };
             attempt.taken.insert(group, cut);

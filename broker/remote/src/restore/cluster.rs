@@ -185,14 +185,19 @@ impl RemoteStorage {
         let Some(point) = point else {
             return TopicSurvey::take(source, topic).await;
         };
+        let mut gaps = Vec::new();
         if request.time == RestoreTime::NewestRecords || self.config.is_schema_topic(&topic.name) {
             let survey = TopicSurvey::take(source, topic).await?;
             if !survey.is_empty() || point.point.topic(survey.topic.id).is_none() {
                 return Ok(survey);
             }
             topic = survey.topic;
+            gaps = survey.gaps;
         }
-        point.survey(source, topic).await
+
+        let mut survey = point.survey(source, topic).await?;
+        survey.gaps.extend(gaps);
+        Ok(survey)
     }
 }
 
