@@ -134,7 +134,7 @@ pub struct PartitionBackup {
     #[prost(uint64, tag = "8")]
     pub bytes: u64,
     /// Whether the partition ends with its tiered objects, because its uploads are paused or
-    /// delayed on purpose.
+    /// delayed on purpose, or because it is itself a copy that is still being restored.
     #[prost(bool, tag = "9")]
     pub lacks_local_records: bool,
     #[prost(message, optional, tag = "10")]

@@ -80,11 +80,11 @@ impl TransactionStateMachine {
         self.transactions.iter()
     }
 
-    /// Returns each transaction that is to commit and is not complete yet, with the position of that
-    /// decision in the log.
-    pub fn prepared_commits(&self) -> impl Iterator<Item = (&Name, i64)> {
-        let unfinished = self.unfinished.iter();
-        unfinished.filter_map(|id| Some((id, self.transactions[id].prepared_commit_position()?)))
+    /// Returns the transactions that are ongoing or prepared.
+    pub fn unfinished(&self) -> impl Iterator<Item = (&Name, &Transaction)> {
+        self.unfinished
+            .iter()
+            .map(|id| (id, &self.transactions[id]))
     }
 
     /// Returns the estimated memory of all transactional IDs.

@@ -46,6 +46,8 @@ COMPACTED = {
     "max.compaction.lag.ms": 100,
     "delete.retention.ms": 0,
 }
+UPLOAD_RATE = "remote.log.manager.copy.max.bytes.per.second"
+DOWNLOAD_RATE = "remote.log.manager.fetch.max.bytes.per.second"
 INCOMPLETE_POINT = "the restore point of .* is incomplete"
 
 
@@ -228,8 +230,7 @@ def test_rehearsal_continues_if_the_original_deletes_the_point(start_with_ctl, b
     chain = topic_keys(bucket)
 
     # The rate limit holds the restore after its first object.
-    cluster, ctl = start_with_ctl()
-    ctl.run("cluster alter --yes --config remote.log.manager.fetch.max.bytes.per.second=100")
+    cluster, ctl = start_with_ctl({DOWNLOAD_RATE: 100})
     with ThreadPoolExecutor(1) as pool:
         restore = pool.submit(follow, cluster.nodes[1], RESTORE_CLUSTER, original.id)
         wait_until("the restore runs", lambda: health(cluster.nodes[1])["restoringPartitions"])
@@ -239,7 +240,7 @@ def test_rehearsal_continues_if_the_original_deletes_the_point(start_with_ctl, b
         settings = f"--config {PREFIX}.window.ms=0 --config {PREFIX}.interval.ms=100"
         original_ctl.run(f"-b {original.bootstrap} cluster alter --yes {settings}")
         wait_until("the chain is deleted", lambda: not chain & topic_keys(bucket))
-        ctl.run("cluster alter --yes --unset remote.log.manager.fetch.max.bytes.per.second")
+        ctl.run(f"cluster alter --yes --config {DOWNLOAD_RATE}={10**9}")
         restore.result()
     assert Partition(cluster, "orders").read_values() == written
 
@@ -460,6 +461,42 @@ def test_corrupt_object_is_skipped_only_on_request(start_with_ctl, bucket):
     restored = Partition(cluster, "orders-restored")
     assert restored.read() == [(0, b"first"), (2, b"last")]
     assert restored.offset(LATEST) == 3
+
+
+@pytest.mark.expect_warnings(INCOMPLETE_POINT)
+def test_slow_first_upload_is_reported_and_does_not_stop_the_points(start_with_ctl):
+    cluster, ctl = start_with_ctl(ON_REQUEST | {f"{PREFIX}.topics": "orders", UPLOAD_RATE: 1000})
+    for topic in ("orders", "large"):
+        create_topic(cluster, topic)
+    Partition(cluster, "large").write(values(3000))
+    create_point(ctl)
+
+    ctl.run(f"cluster alter --yes --config '{PREFIX}.topics=*'")
+    (finding,) = ctl.json("cluster health", code=1)["findings"]
+    assert "new list of topics" in finding["problem"]
+
+    def is_named():
+        return "partition large-0" in (health(cluster.nodes[1])["restorePoints"]["problem"] or "")
+
+    wait_until("a point goes on without the partition", is_named, 100)
+    ctl.run(f"cluster alter --yes --config {UPLOAD_RATE}={10**9}")
+    create_point(ctl)
+
+
+def test_points_stay_complete_while_a_copy_of_a_topic_is_restored(start_with_ctl):
+    cluster, ctl = start_with_ctl(ALL_TOPICS | ON_REQUEST | {DOWNLOAD_RATE: 1000})
+    create_topic(cluster, "orders")
+    Partition(cluster, "orders").write(values(3000))
+    time = create_point(ctl)
+
+    with ThreadPoolExecutor(1) as pool:
+        restore = pool.submit(restore_orders, cluster, time)
+        wait_until("the restore runs", lambda: health(cluster.nodes[1])["restoringPartitions"])
+        try:
+            create_point(ctl)
+        finally:
+            ctl.run(f"cluster alter --yes --config {DOWNLOAD_RATE}={10**9}")
+        restore.result()
 
 
 def test_idle_partitions_upload_nothing(start_with_ctl, bucket):

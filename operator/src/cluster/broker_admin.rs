@@ -80,6 +80,8 @@ pub struct RemoteStorageHealth {
 #[serde(rename_all = "camelCase")]
 pub struct RestorePointHealth {
     pub newest_complete_ms: Option<i64>,
+    /// The value of `millrace.remote.storage.backup.topics` in the newest point.
+    pub topic_patterns: Vec<String>,
     pub is_overdue: bool,
     /// Why there is no newer complete point, if there should be one.
     pub problem: Option<String>,

@@ -22,6 +22,8 @@ const TIERED_STORAGE_READY: &str = "TieredStorageReady";
 const BACKED_UP: &str = "BackedUp";
 const RESTORED: &str = "Restored";
 
+const BACKUP_TOPICS: &str = "millrace.remote.storage.backup.topics";
+
 const BUCKET_INACCESSIBLE: &str = "BucketInaccessible";
 const NOT_REPORTED: &str = "NotReported";
 const NOT_RESTORED: &str = "NotRestored";
@@ -119,7 +121,25 @@ impl StatusInputs<'_> {
             ));
         };
 
+        // The report may be from before the brokers got a new list of topics.
+        let wanted = self
+            .cluster
+            .spec
+            .config
+            .get(BACKUP_TOPICS)
+            .map(ToString::to_string);
+        let wanted = wanted
+            .iter()
+            .flat_map(|list| list.split(','))
+            .map(str::trim);
+        let mut wanted = wanted.filter(|pattern| !pattern.is_empty());
+        let lacks_topics =
+            wanted.any(|pattern| !points.topic_patterns.iter().any(|other| other == pattern));
+
         Some(match (&points.problem, points.newest_complete_ms) {
+            _ if lacks_topics && !points.is_overdue => {
+                unknown(format!("no restore point has all of {BACKUP_TOPICS} yet"))
+            }
             (None, Some(_)) => {
                 let message = "the newest restore point is recent and complete";
                 (

@@ -74,6 +74,8 @@ pub struct RestorePointHealth {
     pub oldest_ms: Option<i64>,
     pub newest_ms: Option<i64>,
     pub newest_complete_ms: Option<i64>,
+    /// The value of `millrace.remote.storage.backup.topics` in the newest point.
+    pub topic_patterns: Vec<String>,
     /// Whether several intervals have passed without a complete point.
     pub is_overdue: bool,
     /// Why there is no newer complete point, if there should be one.

@@ -60,6 +60,8 @@ impl CommitGate {
 #[derive(Clone)]
 pub struct UnmarkedCommit {
     pub transactional_id: Name,
+    /// The topics that the transaction has written to.
+    pub topics: Vec<Name>,
     /// The position of the decision in the coordinator's log.
     position: i64,
     coordinator: Arc<TransactionCoordinator>,
@@ -143,12 +145,16 @@ fn unmarked_commits(coordinators: &[Arc<TransactionCoordinator>]) -> Vec<Unmarke
     let mut commits = Vec::new();
     for coordinator in coordinators {
         coordinator.inspect(|transactions| {
-            let prepared = transactions.prepared_commits();
-            commits.extend(prepared.map(|(id, position)| UnmarkedCommit {
-                transactional_id: id.clone(),
-                position,
-                coordinator: coordinator.clone(),
-            }));
+            for (id, transaction) in transactions.unfinished() {
+                if let Some(position) = transaction.prepared_commit_position() {
+                    commits.push(UnmarkedCommit {
+                        transactional_id: id.clone(),
+                        topics: transaction.partitions.keys().cloned().collect(),
+                        position,
+                        coordinator: coordinator.clone(),
+                    });
+                }
+            }
         });
     }
     commits

@@ -38,6 +38,7 @@ use millrace_partition::{PartitionRejection, Positions, TieredCommand};
 use millrace_raft::RaftError;
 use millrace_replica::PartitionHandle;
 use millrace_tiered::Manifest;
+use millrace_tiered::schedule::MAX_OBJECT_BYTES;
 use parking_lot::Mutex;
 use point::UploadedGroups;
 use std::collections::HashMap;
@@ -53,6 +54,8 @@ const MAX_CONCURRENT_MEASUREMENTS: usize = 2;
 
 /// How many passes may do brief work in the bucket. Uploads and copies have their own limits.
 const MAX_CONCURRENT_STORE_TASKS: usize = 8;
+
+const INTERRUPTED: &str = "its leader changed, or its records were removed during the upload";
 
 /// What the passes of one partition remember during one term.
 #[derive(Default)]
@@ -269,6 +272,19 @@ impl Pass {
         }
     }
 
+    /// Returns true if a restore point is waiting, and the chain is far ahead of the tiered objects,
+    /// as after tiered storage was enabled for a topic that is backed up.
+    fn must_serve_cut_first(&self) -> bool {
+        let Some(kept) = self.pending_cut().and(self.storage.points.kept()) else {
+            return false;
+        };
+        let newest = kept.newest_backup(self.topic.topic.id, self.index);
+        let chain_end = Offset(newest.map_or(0, |backup| backup.chain.end));
+        let from = self.handle.positions().upload_start();
+        from < chain_end
+            && self.handle.bytes_between(from, chain_end, MAX_OBJECT_BYTES) >= MAX_OBJECT_BYTES
+    }
+
     fn pending_cut(&self) -> Option<Arc<Cut>> {
         let cut = self
             .storage
@@ -297,7 +313,10 @@ impl Pass {
                 Err(error) if is_whole => Err(TaskError::other(error)),
                 _ => Box::pin(self.back_up_for_point(&cut)).await,
             };
-            let outcome = backup.as_ref().cloned().map_err(ToString::to_string);
+            let outcome = backup.as_ref().cloned().map_err(|error| match error {
+                TaskError::Interrupted => INTERRUPTED.to_owned(),
+                error => error.to_string(),
+            });
             self.storage.points.participant.finish(&cut, outcome);
 
             // The restore point reports the other failures, most of which its next attempt avoids.
@@ -345,7 +364,7 @@ impl Pass {
         if !self.topic.config.tiering.is_enabled {
             return Box::pin(self.handle_disabled()).await;
         }
-        loop {
+        while !self.must_serve_cut_first() {
             let expired = Box::pin(self.enforce_retention()).await;
             let uploaded = async { self.upload_if_due(plan?).await }.await;
             let swept = Box::pin(self.sweep_if_due()).await;
@@ -360,6 +379,7 @@ impl Pass {
             self.report(result);
             plan = self.plan_upload().await;
         }
+        Ok(())
     }
 
     fn check_cleanup_policy(&self) -> Result<(), TaskError> {

@@ -37,9 +37,15 @@ const STEP_TIMEOUT: Duration = Duration::from_secs(5);
 /// may have been demoted because it is slow, and the point can usually do without it.
 const FOLLOWER_STEP_TIMEOUT: Duration = Duration::from_millis(250);
 
-/// How long a point waits for a partition that the previous point lacks. Its first upload may take
-/// hours, and continues in the background.
+/// How long a point waits for a partition of which the previous point has nothing. Its first upload
+/// may take hours, and continues in the background.
 const FIRST_UPLOAD_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// Any other partition gets this many intervals more. With a slow bucket, a late point is better
+/// than an incomplete one, but one partition's backlog must not keep the others from being saved.
+const UPLOAD_TIMEOUT_INTERVALS: u32 = 2;
+
+const STILL_UPLOADING: &str = "its records are still being uploaded";
 
 /// The longest random delays with which a build for fault injection lets clients get between steps.
 const MAX_STALL_IN_PAUSE: Duration = Duration::from_millis(150);
@@ -49,6 +55,8 @@ const MAX_STALL_BEFORE_UPLOAD: Duration = Duration::from_secs(2);
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(super) enum Gap {
     Partition(RaftGroupId),
+    /// A partition for which the point has already waited as long as it may.
+    SlowUpload,
     Transactions,
 }
 
@@ -229,9 +237,10 @@ impl<'a> Attempt<'a> {
                 let reports = reports.get(&group).unwrap_or(&no_reports);
 
                 let backup = match find_source(partition, reports, previous.is_none()) {
-                    _ if topic.is_restoring(index as i32) => Err("it is being restored".to_owned()),
+                    _ if topic.is_restoring(index as i32) => restoring_backup(&draft.image, topic),
                     CutSource::Leader(broker) => {
-                        let is_first = previous.is_none_or(|backup| backup.gap.is_some());
+                        let is_first =
+                            previous.is_none_or(|backup| backup.gap.is_some() || backup.end == 0);
                         let uploads = draft.uploads.entry(broker).or_default();
                         uploads.insert(group, is_first);
                         continue;
@@ -267,14 +276,19 @@ impl<'a> Attempt<'a> {
         let mut backups = HashMap::new();
         let mut skip = 0;
 
-        // There is no deadline for the others. With a slow bucket, a later point is better than one
-        // that mixes old and new partitions.
+        let intervals = self
+            .storage
+            .backup_interval()
+            .saturating_mul(UPLOAD_TIMEOUT_INTERVALS);
         let reason = loop {
-            let are_all_first = remaining.values().all(|is_first| *is_first);
-            if remaining.is_empty() || are_all_first && started_at.elapsed() > FIRST_UPLOAD_TIMEOUT
-            {
-                break "its records are still being uploaded".to_owned();
+            let mut timeout = FIRST_UPLOAD_TIMEOUT;
+            if remaining.values().any(|is_first| !is_first) {
+                timeout = timeout.saturating_add(intervals);
             }
+            if remaining.is_empty() || started_at.elapsed() > timeout {
+                break STILL_UPLOADING.to_owned();
+            }
+
             let uploads = match self.call(broker, Step::Upload { skip }).await {
                 Ok(response) => response.uploads,
                 Err(reason) => break reason,
@@ -301,6 +315,21 @@ impl<'a> Attempt<'a> {
         self.brokers.extend(self.failures.keys());
         self.run(Step::End(names)).await;
     }
+}
+
+/// Returns the backup of a partition that is being restored. If it is a copy of one of this cluster's
+/// own topics, no client has used it yet, and the point is consistent without it.
+fn restoring_backup(image: &MetadataImage, topic: &Topic) -> Result<PartitionBackup, String> {
+    let source = topic
+        .restore()
+        .map_or("", |restore| &restore.source_directory);
+    if source.split('/').next() != Some(&image.remote.directory) {
+        return Err("it is being restored".to_owned());
+    }
+    Ok(PartitionBackup {
+        lacks_local_records: true,
+        ..PartitionBackup::default()
+    })
 }
 
 /// Returns the reasons for which a transaction may be committed in only some of its partitions.
@@ -360,7 +389,11 @@ impl Draft {
                 };
                 if let Some(reason) = reason {
                     let description = format!("partition {}-{index}: {reason}", topic.name);
-                    gaps.push((Gap::Partition(partition.group), description));
+                    let gap = match reason.as_str() {
+                        STILL_UPLOADING => Gap::SlowUpload,
+                        _ => Gap::Partition(partition.group),
+                    };
+                    gaps.push((gap, description));
                 }
             }
         }

@@ -189,7 +189,11 @@ impl RemoteStorage {
             Step::PauseCommits => {
                 let stuck = std::mem::take(&mut participant.attempt(id)?.stuck_commits);
                 let pause = self.transactions.pause_commits(&stuck).await;
-                let named = pause.unmarked.iter().take(MAX_NAMED_COMMITS);
+                let relevant = pause
+                    .unmarked
+                    .iter()
+                    .filter(|commit| self.is_in_point(commit));
+                let named = relevant.take(MAX_NAMED_COMMITS);
                 let ids = named.map(|commit| commit.transactional_id.to_string());
                 response.unmarked_commits = ids.collect();
                 participant.attempt(id)?.pause = Some(pause);
@@ -222,6 +226,14 @@ impl RemoteStorage {
             }
         }
         Ok(response)
+    }
+
+    /// Returns true if the transaction has written to a topic that restore points include.
+    fn is_in_point(&self, commit: &UnmarkedCommit) -> bool {
+        let config = self.current_config();
+        let image = self.metadata.image();
+        let mut topics = commit.topics.iter().filter_map(|name| image.topic(name));
+        topics.any(|topic| is_backed_up(&config, topic))
     }
 
     /// Calls `visit` for each local replica of the topics that restore points include.

@@ -35,7 +35,7 @@ struct GapTracker {
 impl GapTracker {
     fn accepts(&mut self, gaps: &[Gap], now: Instant) -> bool {
         let mut are_all_lasting = true;
-        for gap in gaps {
+        for gap in gaps.iter().filter(|gap| **gap != Gap::SlowUpload) {
             let first_seen = *self.first_seen.entry(*gap).or_insert(now);
             are_all_lasting &= now - first_seen >= LASTING_GAP;
         }
@@ -341,6 +341,7 @@ mod tests {
         let mut tracker = GapTracker::default();
         let start = Instant::now();
         assert!(tracker.accepts(&[], start));
+        assert!(tracker.accepts(&[Gap::SlowUpload], start));
         assert!(!tracker.accepts(&[partition(1)], start));
 
         let later = start + LASTING_GAP;

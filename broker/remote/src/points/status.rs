@@ -233,6 +233,11 @@ impl RemoteStorage {
     pub fn restore_point_health(&self) -> Option<RestorePointHealth> {
         let is_overdue = self.restore_point_age()? > self.max_restore_point_age();
         let newest = self.points.kept().and_then(|kept| kept.newest.clone());
+        let topic_patterns = newest.as_ref().map(|point| point.topic_patterns.clone());
+        let wanted = &self.current_config().remote_storage_backup_topics;
+        let has_other_topics = topic_patterns
+            .as_ref()
+            .is_some_and(|patterns| patterns != wanted);
         let gaps = newest
             .map(|point| self.describe_gaps(&point))
             .unwrap_or_default();
@@ -242,8 +247,10 @@ impl RemoteStorage {
             let complete = points.iter().rfind(|name| name.is_complete);
 
             // Attempts often fail once, for example during a leader election.
-            let problem = if is_overdue && state.failure.is_some() {
+            let problem = if (is_overdue || has_other_topics) && state.failure.is_some() {
                 state.failure.clone()
+            } else if has_other_topics {
+                Some("the first one with the new list of topics is being uploaded".to_owned())
             } else if !gaps.is_empty() {
                 Some(format!(
                     "the newest one is incomplete: {}",
@@ -262,6 +269,7 @@ impl RemoteStorage {
                 oldest_ms: points.first().map(|name| name.time_ms),
                 newest_ms: points.last().map(|name| name.time_ms),
                 newest_complete_ms: complete.map(|name| name.time_ms),
+                topic_patterns: topic_patterns.unwrap_or_default(),
                 is_overdue,
                 problem,
             }

@@ -3,6 +3,7 @@
 use super::point::ChosenPoint;
 use super::source::Source;
 use super::survey::{SourceTopic, TopicSurvey};
+use super::topics::MIRROR_CONFIG;
 use super::{RestoreReport, RestoreRequest, RestoreTime, TopicChoice, is_reserved, notes};
 use crate::RemoteStorage;
 use crate::error::TaskError;
@@ -24,6 +25,14 @@ impl RemoteStorage {
         for choice in &request.topics {
             let point = point.as_ref();
             let mut survey = survey_choice(&source, point, request, choice, &mut report).await?;
+
+            // No copier fills a topic with another name, which would stay read-only.
+            if choice.new_name != choice.name {
+                survey
+                    .topic
+                    .configs
+                    .retain(|name, _| !name.starts_with(MIRROR_CONFIG));
+            }
             survey.topic.name = choice.new_name.clone();
             surveys.push(survey);
         }
@@ -99,9 +108,13 @@ async fn survey_choice(
         (None, ..) => None,
     };
 
-    let topic = source
+    let found = source
         .find_topic(name, request.topic_id.as_deref(), report)
-        .await?;
+        .await;
+    let (topic, in_point) = match (found, in_point) {
+        (Err(TaskError::Other(_)), Some(in_point)) => return check_has_objects(in_point.await?),
+        (found, in_point) => (found?, in_point),
+    };
     let survey = TopicSurvey::take(source, topic).await?;
     match in_point {
         _ if !survey.is_empty() => Ok(survey),
@@ -121,7 +134,10 @@ async fn survey_choice(
 /// Fails if the topic would be empty although it had records.
 fn check_has_objects(survey: TopicSurvey) -> Result<TopicSurvey, TaskError> {
     if survey.is_empty() && !survey.gaps.is_empty() {
-        return Err(TaskError::Other(survey.gaps.join("; ")));
+        let gaps = survey.gaps.join("; ");
+        return Err(TaskError::Other(format!(
+            "there is nothing to restore; the bucket lacks {gaps}"
+        )));
     }
     Ok(survey)
 }

@@ -154,8 +154,8 @@ impl ChosenPoint {
             .any(|backup| backup.lacks_local_records)
         {
             survey.gaps.push(format!(
-                "the newest records of topic {name}, whose uploads were paused or delayed, so \
-                 transactions that used it may be partial, and groups may skip records"
+                "the newest records of topic {name}, whose uploads were paused or delayed, or \
+                 which was being restored, so transactions that used it may be partial"
             ));
         }
         Ok(survey)

@@ -18,7 +18,7 @@ use uuid::Uuid;
 /// limit.
 const MAX_RESTORED_PARTITIONS: usize = 50_000;
 
-const MIRROR_CONFIG: &str = "millrace.mirror";
+pub(super) const MIRROR_CONFIG: &str = "millrace.mirror";
 
 /// Returns the number of brokers that accept new replicas.
 pub(super) fn broker_count(image: &MetadataImage) -> usize {
