@@ -160,6 +160,39 @@ async fn bucket_is_healthy_only_while_every_broker_reports_so() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn backup_is_current_only_with_a_recent_point_that_has_the_listed_topics() {
+    let harness = start();
+    let set_points = |patterns: &[&str], problem: Option<&str>| {
+        let mut report = report(&[0, 1, 2]);
+        report["restorePoints"] = json!({
+            "newestCompleteMs": 1_800_000_000_000_i64,
+            "topicPatterns": patterns,
+            "isOverdue": problem.is_some(),
+            "problem": problem,
+        });
+        harness.admin.set_remote_storage(report);
+    };
+    set_points(&[], None);
+    let config = json!({ "millrace.remote.storage.backup.topics": "*" });
+    let spec = json!({ "config": config, "tieredStorage": { "url": URL } });
+    harness.create_ready_cluster(spec).await;
+    wait_for_condition(&harness, ACCESS, "True").await;
+    wait_for_condition(&harness, "BackedUp", "Unknown").await;
+
+    set_points(&["*"], None);
+    wait_for_condition(&harness, "BackedUp", "True").await;
+    set_points(&["*"], Some("access denied"));
+    let message = wait_for_condition(&harness, "BackedUp", "False").await;
+    assert!(message.ends_with("access denied"), "{message}");
+
+    // The time is needed most when the brokers are gone.
+    harness.admin.set("/cluster-health", Err(503));
+    wait_for_condition(&harness, "BackedUp", "Unknown").await;
+    let time = harness.get(CLUSTER)["status"]["lastRestorePoint"].take();
+    assert_eq!(time, "2027-01-15T08:00:00.000Z");
+}
+
+#[tokio::test(start_paused = true)]
 async fn cluster_is_ready_only_after_its_restore_and_then_stays_restored() {
     let harness = start();
     let set_remaining = |partitions: usize| {
