@@ -57,7 +57,9 @@ def main(run):
             return {}
 
         for partitions in run.options.partitions:
-            with run.cluster("millrace", 3, settings, give_credentials, serves_metrics=True) as cluster:
+            with run.cluster(
+                "millrace", 3, settings, give_credentials, serves_metrics=True
+            ) as cluster:
                 create_topic(cluster, "events", partitions)
                 create_topic(cluster, "transfers")
                 ctl = Ctl(run.directory, cluster)
@@ -82,7 +84,9 @@ def measure(run, cluster, ctl, proxy, partitions, case):
             ctl.run("restore-point create")
             durations.append(time.monotonic() - started)
 
-        requests.append(Counter(kind_of(*request) for request in proxy.requests if "brokers" not in request[1]))
+        requests.append(
+            Counter(kind_of(*request) for request in proxy.requests if "brokers" not in request[1])
+        )
         slowest.append(max(latencies))
         usual.append(percentile(latencies, 50))
         controller = cluster.nodes[ctl.json("cluster health")["controller"]]

@@ -75,7 +75,9 @@ def read_from_start(cluster, topic, partitions, count):
 
 
 @contextmanager
-def continuous_writes(cluster, topic, partitions, config=None, after_write=None, stops_abruptly=False):
+def continuous_writes(
+    cluster, topic, partitions, config=None, after_write=None, stops_abruptly=False
+):
     """Writes numbers to the partitions in turn with acks=all, and yields those acknowledged so far.
 
     No write may fail. `after_write` is called with each number. With `stops_abruptly`, the last

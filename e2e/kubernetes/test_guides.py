@@ -7,10 +7,10 @@ from harness.faults import BROKER_DOWN, DISK_REPLACED, SOLE_VOTER
 from harness.installed import REPOSITORY
 from harness.markdown import code
 
-from .support.commands import kubectl, run
+from .support.commands import kubectl
 from .support.kafka import KafkaCluster
-from .support.shell import Shell
 from .support.namespace import TEST_LABEL, Namespace
+from .support.shell import Shell
 from .support.tools import numbers
 
 pytestmark = pytest.mark.timeout(900)

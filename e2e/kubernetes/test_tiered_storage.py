@@ -76,7 +76,9 @@ def wait_for_later_point(kafka):
         kafka.namespace.trigger_reconcile("kafkaclusters", kafka.name)
         return kafka.status()["lastRestorePoint"]
 
-    return wait_for("a new restore point", newest, lambda time: datetime.fromisoformat(time) > after)
+    return wait_for(
+        "a new restore point", newest, lambda time: datetime.fromisoformat(time) > after
+    )
 
 
 def change_secret(kafka, values):

@@ -25,7 +25,8 @@
 //! - [`restore`] creates topics, or a whole cluster, from a bucket.
 //!
 //! **Invariant:** nothing outside this crate waits for the store, except a request for records that
-//! are only there, and for a few seconds the removal of records that a restore point needs. All of its work runs on threads of its own.
+//! are only there, and for a few seconds the removal of records that a restore point needs. All of
+//! its work runs on threads of its own.
 
 mod access;
 mod bucket;

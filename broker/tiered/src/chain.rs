@@ -106,7 +106,7 @@ impl Chain {
         self.bytes = manifest.stored_bytes();
     }
 
-    /// Gives up the records below `start`. `first_live` is the oldest object of `manifest` with
+    /// Drops the records below `start`. `first_live` is the oldest object of `manifest` with
     /// later records, if there is one.
     pub fn trim(&mut self, start: i64, manifest: &Manifest, first_live: Option<ManifestEntry>) {
         self.start = start;

@@ -11,7 +11,8 @@
 //! - [`writer`] builds an object, together with the manifest that commits it.
 //! - [`search`] finds objects by offset, time or size.
 //! - [`schedule`] decides when to upload, and [`sweep`] decides what to delete.
-//! - [`point`] defines a restore point, and [`chain`] the objects that back up local records for it.
+//! - [`point`] defines a restore point, and [`chain`] the objects that back up local records for
+//!   it.
 //!
 //! **Invariants:** an object is never modified, and its name is never reused. An object counts only
 //! once raft has committed a manifest that lists it. A deposed leader can therefore leave an unused

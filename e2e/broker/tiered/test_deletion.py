@@ -9,11 +9,11 @@ from harness.faults import BROKER_DOWN
 from harness.metrics import metric
 
 from .commands import RESTORE_TOPIC, follow
-from .support import RARE_POINTS
 from .support import (
     EARLIEST,
     LATEST_TIERED,
     PENDING_UPLOAD,
+    RARE_POINTS,
     Partition,
     alter_topic,
     values,

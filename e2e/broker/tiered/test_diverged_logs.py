@@ -113,7 +113,10 @@ def test_report_of_a_cluster_restore_leads_to_all_lost_records(cluster, bucket, 
     setting = "millrace.remote.storage.url"
     url = bucket.broker_settings[setting]
     new = start_tiered({setting: f"{url}/new"})
-    report = millrace(new.nodes[1], f"restore server.properties --url={url} --cluster={cluster.id} --at=newest-records")
+    report = millrace(
+        new.nodes[1],
+        f"restore server.properties --url={url} --cluster={cluster.id} --at=newest-records",
+    )
     assert follow_hint(new, report) == shared + lost
 
 
@@ -130,7 +133,9 @@ def test_diverged_objects_are_not_copied_and_hide_no_missing_object(cluster, buc
 
     follow(node, RESTORE_TOPIC)
     (bucket.directory / min(later)).unlink()
-    report = millrace(node, "restore server.properties --at newest-records --topic orders --as damaged --dry-run")
+    report = millrace(
+        node, "restore server.properties --at newest-records --topic orders --as damaged --dry-run"
+    )
     assert "1 objects are missing" in report
 
     # The lost objects are still in the source's directory, and in no other.
@@ -186,7 +191,9 @@ def test_topic_and_partition_that_the_survivor_never_saw_are_restored(cluster, b
     Partition(cluster, "unseen").write_objects(1, seed=3)
     create_topic(cluster, "after-recovery")
     wait_for_backup(bucket, b"after-recovery", "/metadata/")
-    report = millrace(node, "restore server.properties --at newest-records --topic unseen --as newest --dry-run")
+    report = millrace(
+        node, "restore server.properties --at newest-records --topic unseen --as newest --dry-run"
+    )
     assert follow_hint(cluster, report) == unseen
 
 

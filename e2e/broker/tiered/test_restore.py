@@ -239,7 +239,9 @@ def test_takeover_keeps_an_object_with_a_damaged_footer(start_tiered, bucket, in
     damaged.write_bytes(damaged.read_bytes()[:-1])
     backdate_heartbeats(bucket, original)
     cluster = start_tiered()
-    assert damaged.name in follow(cluster.nodes[1], RESTORE_NEWEST_RECORDS, original.id, "--take-over")
+    assert damaged.name in follow(
+        cluster.nodes[1], RESTORE_NEWEST_RECORDS, original.id, "--take-over"
+    )
     restored = Partition(cluster, "orders")
     later = restored.write_objects(1, seed=1)
     assert_stays("the object stays", damaged.exists, 2)
@@ -254,7 +256,9 @@ def test_restore_of_a_topic_names_an_older_backup_format(start_tiered, bucket):
     for backup in bucket.directory.glob("**/metadata/*"):
         backup.write_text("millrace-metadata 1\n")
 
-    command = f"restore server.properties --at newest-records --topic orders --cluster={original.id}"
+    command = (
+        f"restore server.properties --at newest-records --topic orders --cluster={original.id}"
+    )
     error = millrace(start_tiered().nodes[1], command, succeeds=False)
 
     assert 'has format "millrace-metadata 1"' in error
@@ -281,7 +285,9 @@ def test_restore_fails_and_can_be_repeated_if_a_topic_is_rejected(start_tiered, 
     original.close()
     cluster = start_tiered({"cordoned.log.dirs": "*"})
     node = cluster.nodes[1]
-    assert "cannot create topic" in follow(node, RESTORE_NEWEST_RECORDS, original.id, succeeds=False)
+    assert "cannot create topic" in follow(
+        node, RESTORE_NEWEST_RECORDS, original.id, succeeds=False
+    )
     node.stop()
     node.settings["cordoned.log.dirs"] = None
     node.start()

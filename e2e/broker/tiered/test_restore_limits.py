@@ -1,11 +1,6 @@
 """A restore copies in parallel and within the rate limits, and does not stop other work."""
 
-import select
-import socket
-import threading
 import time
-from contextlib import contextmanager, suppress
-from socketserver import BaseRequestHandler, ThreadingTCPServer
 
 import pytest
 from harness import wait_until

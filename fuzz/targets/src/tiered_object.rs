@@ -1,9 +1,11 @@
 //! Fuzzes what tiered storage reads from the bucket: footers, manifests, blocks and restore points.
-//! Searches in any accepted manifest must end, and any accepted footer must restore a working partition.
+//! Searches in any accepted manifest must end, and any accepted footer must restore a working
+//! partition.
 //!
 //! An input consists of sections between [`SEPARATOR`]s. The first section selects the arguments of
-//! the searches. Each other section is tried as a footer, as a manifest, as a block and as a point. The target
-//! adds valid checksums, and the accepted footers form the bucket in which the searches run.
+//! the searches. Each other section is tried as a footer, as a manifest, as a block and as a point.
+//! The target adds valid checksums, and the accepted footers form the bucket in which the searches
+//! run.
 
 use crate::choices::Choices;
 use bytes::Bytes;

@@ -207,6 +207,34 @@ fn promotion_aborts_transactions_and_forgets_producers() {
 }
 
 #[test]
+fn restore_aborts_transactions_and_forgets_producers_without_making_a_mirror() {
+    let batches = [(5, idempotent(1, 0, 0, 1)), (8, transactional(2, 3, 0, 1))];
+    let Command::Mirror(MirrorCommand::Append(restored)) = copy(0, 5..9, &batches) else {
+        unreachable!("`copy` returns an append");
+    };
+    let end_restore = |expected_end| {
+        Command::Tiered(TieredCommand::EndRestore {
+            expected_end: Offset(expected_end),
+            now_ms: NOW_MS,
+        })
+    };
+
+    let mut replica = Replica::leader();
+    replica.commit(Command::Tiered(TieredCommand::AppendRestored(
+        restored.into(),
+    )));
+    replica.commit(end_restore(9));
+    assert_eq!(replica.positions(), (5, 10, 10, 10));
+    assert_eq!(replica.partition.recent_aborted().len(), 1);
+    assert_eq!(replica.partition.view().mirror(), None);
+
+    // The same batch from a live producer is no duplicate, and a late repetition aborts nothing.
+    let first = replica.submit(append(idempotent(1, 0, 0, 1))).unwrap();
+    assert_eq!(offsets(&first), (10, 10));
+    assert!(replica.submit(end_restore(10)).is_err());
+}
+
+#[test]
 fn only_a_reversal_undoes_a_promotion() {
     let mut replica = mirror_from(0);
     replica.commit(promote());

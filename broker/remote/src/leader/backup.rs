@@ -1,5 +1,6 @@
 //! Keeps the newest state of the compacted topics that every recovery needs: the committed offsets
-//! with the start offsets of share groups, and the topics in `millrace.remote.storage.schema.topics`.
+//! with the start offsets of share groups, and the topics in
+//! `millrace.remote.storage.schema.topics`.
 //!
 //! A backup is one object with the partition's committed records, numbered from 0 and without
 //! transactions. A restore can therefore append its batches as they are.

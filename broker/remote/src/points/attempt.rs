@@ -317,8 +317,8 @@ impl<'a> Attempt<'a> {
     }
 }
 
-/// Returns the backup of a partition that is being restored. If it is a copy of one of this cluster's
-/// own topics, no client has used it yet, and the point is consistent without it.
+/// Returns the backup of a partition that is being restored. If it is a copy of one of this
+/// cluster's own topics, no client has used it yet, and the point is consistent without it.
 fn restoring_backup(image: &MetadataImage, topic: &Topic) -> Result<PartitionBackup, String> {
     let source = topic
         .restore()

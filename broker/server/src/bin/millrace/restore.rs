@@ -107,6 +107,7 @@ pub fn run(options: &RestoreOptions) -> Result<(), String> {
         println!("This was a dry run, and nothing was changed.");
         return Ok(());
     }
+
     let poll = RestoreCommand::Progress(report.topics);
     let mut last = None;
     loop {
