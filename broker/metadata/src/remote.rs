@@ -6,7 +6,7 @@
 use crate::change::ChangeKind;
 use crate::image::decode_uuid;
 use crate::{MetadataFault, MetadataImage, MetadataRejection, Topic};
-use millrace_common::ports::{Index, Term};
+use millrace_common::ports::{Index, RaftGroupId, Term};
 use millrace_tiered::PartitionBackup;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -167,6 +167,10 @@ pub struct PartitionsRestored {
     pub id: Vec<u8>,
     #[prost(uint32, repeated, tag = "2")]
     pub partitions: Vec<u32>,
+    /// Their raft groups. A repeated restore gives a deleted topic's ID to a new one, whose
+    /// partitions are still empty.
+    #[prost(uint64, repeated, tag = "3")]
+    pub groups: Vec<u64>,
 }
 
 impl RemoteStorageState {
@@ -255,7 +259,11 @@ pub(crate) fn decide(
             topic(id)?.remote.is_none() && !state.directory.is_empty()
         }
         RemoteChange::Purged(directory) => state.is_deleted(directory),
-        RemoteChange::PartitionsRestored(restored) => topic(&restored.id)?.restore().is_some(),
+        RemoteChange::PartitionsRestored(restored) => {
+            let mut groups = restored.groups.iter();
+            topic(&restored.id)?.restore().is_some()
+                && groups.all(|group| image.partition_of(RaftGroupId(*group)).is_some())
+        }
         RemoteChange::ClusterRestore(restore) => state
             .restore
             .as_ref()

@@ -249,7 +249,7 @@ def test_takeover_keeps_an_object_with_a_damaged_footer(start_tiered, bucket, in
 
 
 def test_restore_of_a_topic_names_an_older_backup_format(start_tiered, bucket):
-    original = start_tiered()
+    original = start_tiered(RARE_POINTS)
     Partition.create(original, "orders").write_objects(1)
     wait_for_backup(bucket, b"orders", "/metadata/")
     original.close()

@@ -3,7 +3,7 @@
 use super::feature_levels::assert_rejected;
 use super::*;
 use crate::RewindMode;
-use crate::remote::RemoteChange;
+use crate::remote::{PartitionsRestored, RemoteChange, RemoteTopic, TopicRestore};
 
 fn create_tiered(name: &str) -> MetadataCommand {
     let MetadataCommand::CreateTopic(mut new) = create(name, 1) else {
@@ -110,4 +110,39 @@ fn tenant_cannot_pile_up_deleted_topics() {
     assert_rejected(&mut controller, command, "still in the bucket");
     controller.submit(by("alice", create("plain", 1))).unwrap();
     controller.submit(by("bob", create_tiered("t"))).unwrap();
+}
+
+#[test]
+fn leader_of_a_deleted_topic_cannot_end_the_repeated_restore() {
+    let mut controller = TestController::new();
+    let MetadataCommand::CreateTopic(new) = create("orders", 1) else {
+        unreachable!("`create` returns a CreateTopic command");
+    };
+    let remote = RemoteTopic {
+        restore: Some(TopicRestore {
+            pending: [(0, "object".to_owned())].into(),
+            ..TopicRestore::default()
+        }),
+        ..RemoteTopic::default()
+    };
+    let restore = || MetadataCommand::RestoreTopic(new.clone(), remote.clone().into());
+
+    let deleted = topic(controller.submit(restore()).unwrap());
+    controller
+        .submit(MetadataCommand::DeleteTopic(new.id))
+        .unwrap();
+    let repeated = topic(controller.submit(restore()).unwrap());
+
+    for (finished, is_restoring) in [(deleted, true), (repeated, false)] {
+        let change = RemoteChange::PartitionsRestored(PartitionsRestored {
+            id: new.id.as_bytes().to_vec(),
+            partitions: vec![0],
+            groups: vec![finished.partitions[0].group.0],
+        });
+        controller
+            .submit(MetadataCommand::ChangeRemote(change))
+            .unwrap();
+        let image = controller.image();
+        assert_eq!(image.topic("orders").unwrap().is_restoring(0), is_restoring);
+    }
 }

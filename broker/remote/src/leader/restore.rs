@@ -49,6 +49,7 @@ impl Pass {
         let restored = PartitionsRestored {
             id: self.topic.topic.id.as_bytes().to_vec(),
             partitions: vec![self.index],
+            groups: vec![self.handle.group().0],
         };
         storage
             .change_metadata(RemoteChange::PartitionsRestored(restored))
