@@ -28,6 +28,9 @@ MAX_UNACKNOWLEDGED_RECORDS = 512
 PARTITIONS = 3
 INDEXED, SEALED = "millrace_indexed_bytes_total", "millrace_sealed_bytes_total"
 
+# Three brokers write gigabytes to one disk, on which a sync can then stall for over a second.
+DISK_SATURATED = ("broker is sick.*repeated_stalls", "broker has demoted itself")
+
 
 def value_at(partition, offset):
     return b"%d:%06d" % (partition, offset) * (VALUE_BYTES // 8)
@@ -115,7 +118,7 @@ def assert_dump_skips_only_a_missing_segment(node, records):
     assert sum(map(int, re.findall(r" count: (\d+)", dump.stdout))) >= records - max_lost
 
 
-@pytest.mark.expect_warnings(*BROKER_DOWN)
+@pytest.mark.expect_warnings(*BROKER_DOWN, *DISK_SATURATED)
 def test_indexed_runs_keep_acknowledged_records_through_crashes_and_catch_up(start_cluster):
     settings = SETTINGS | {"millrace.log.budget.bytes": BUDGET_BYTES}
     cluster = start_cluster(nodes=3, settings=settings)

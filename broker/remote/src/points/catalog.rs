@@ -127,6 +127,11 @@ impl RemoteStorage {
                 self.report("cannot read a restore point", &error.into());
                 Ok(None)
             }
+            // A deposed controller has deleted the point since the listing. The next attempt lists
+            // the points again.
+            Err(TaskError::Store(error)) if error.reason == FailureReason::Missing => {
+                Err(TaskError::Interrupted)
+            }
             Err(error) => Err(error),
         }
     }
