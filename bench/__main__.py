@@ -14,8 +14,8 @@ from .common.run import Run, log
 
 COMMANDS = (
     "standard compare groups failover sick_broker scale many_brokers move tiered write_once "
-    "restore_points volume catch_up aged_store fleet transactions queues security sql connect "
-    "mirror gateway report"
+    "restore_points volume long_log backlog catch_up aged_store fleet transactions queues security "
+    "sql connect mirror gateway report"
 ).split()
 
 

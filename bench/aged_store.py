@@ -4,6 +4,9 @@ The program age_store gives the partitions their history. The rows, the number o
 lengths are real, but the files are sparse, so that 16 TiB fit on a small disk. Build it first:
 
   cargo build --release -p millrace-replica --example age_store
+
+With --log-gib, the history is a shared log of indexed runs. Only its start is measured, after a
+crash and with a full replayed log.
 """
 
 import os
@@ -23,6 +26,7 @@ from .common.volumes import GIB
 
 OPTIONS = [
     ("--tib", {"type": float, "nargs": "+", "default": [1, 16], "help": "default: 1 16"}),
+    ("--log-gib", {"type": float, "nargs": "+", "help": "the sizes of the log, instead of --tib"}),
     option("--partitions", 4000, "the number of partitions"),
     option("--gib", 3.0, "the size of the records that are written to the aged store"),
     option("--age-store", "target/release/examples/age_store", "the path of the program"),
@@ -33,6 +37,9 @@ SCRAPES = 20
 RETENTION_PASSES = 10
 # Retention checks both of its limits once a second, and finds nothing to delete.
 SETTINGS = {"log.retention.check.interval.ms": 1000, "log.retention.bytes": 16 * TIB}
+# The budget must not follow the small disk, and nothing may read the runs.
+LONG_LOG_SETTINGS = {"millrace.log.budget.bytes": TIB, "log.initial.task.delay.ms": 300_000}
+REPLAYED_BYTES = 900 << 20
 
 
 @contextmanager
@@ -90,8 +97,46 @@ def measure_work(node, producer, size_gib):
     }
 
 
+def measure_long_log(run, size_gib):
+    options = run.options
+    with (
+        run.cluster("millrace", settings=LONG_LOG_SETTINGS, serves_metrics=True) as cluster,
+        round_robin_producer(cluster, options.partitions, RECORD_BYTES) as producer,
+    ):
+        node = cluster.nodes[1]
+        directory = node.settings["log.dirs"]
+        node.stop()
+        subprocess.run([options.age_store, directory, str(size_gib * GIB), "indexed"], check=True)
+        node.start()
+        producer.fill(REPLAYED_BYTES)
+        node.kill()
+
+        machine.sync(directory)
+        machine.drop_page_cache(directory)
+        started = time.monotonic()
+        node.start()
+        producer.fill(options.partitions * RECORD_BYTES)
+
+        pid = node.process.pid
+        results = {
+            "start until each partition has taken a record, s": time.monotonic() - started,
+            "log, GiB": metric(node, "millrace_log_size_bytes") / GIB,
+            "RSS, MiB": machine.memory_mib(pid),
+            "peak RSS, MiB": machine.memory_mib(pid, "VmHWM"),
+            "file descriptors": len(os.listdir(f"/proc/{pid}/fd")),
+        }
+        producer.fill(options.gib * GIB)
+        results["peak RSS after more writes, MiB"] = machine.memory_mib(pid, "VmHWM")
+        print_results(f"a log of {size_gib:g} GiB", results)
+
+
 def main(run):
     options = run.options
+    if options.log_gib:
+        for size_gib in options.log_gib:
+            measure_long_log(run, size_gib)
+        return
+
     for size_tib in options.tib:
         with (
             run.cluster("millrace", settings=SETTINGS, serves_metrics=True) as cluster,

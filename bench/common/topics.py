@@ -63,11 +63,15 @@ class Topics:
 
     def set_synced(self, name, is_synced):
         """Switches a Kafka topic between syncing each write and the default."""
-        operation = AlterConfigOpType.SET if is_synced else AlterConfigOpType.DELETE
-        entries = [
-            ConfigEntry(key, value if is_synced else None, incremental_operation=operation)
-            for key, value in SYNC_EACH_WRITE.items()
-        ]
+        self.configure(name, SYNC_EACH_WRITE if is_synced else dict.fromkeys(SYNC_EACH_WRITE))
+
+    def configure(self, name, config):
+        """Changes settings of a topic. A value of None removes the setting."""
+        entries = []
+        for key, value in config.items():
+            operation = AlterConfigOpType.DELETE if value is None else AlterConfigOpType.SET
+            entries.append(ConfigEntry(key, value, incremental_operation=operation))
+
         resource = ConfigResource("topic", name, incremental_configs=entries)
         self.client.incremental_alter_configs([resource])[resource].result()
 

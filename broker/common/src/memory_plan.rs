@@ -63,6 +63,10 @@ const REPLICA_BYTES: usize = 10 << 10;
 /// The memory of one producer's state in one replica.
 const PRODUCER_BYTES: usize = 256;
 
+/// The memory of one indexed run, and of one entry of a raft log, with the slack of their lists.
+const INDEXED_RUN_BYTES: usize = 128;
+const RAFT_ENTRY_BYTES: usize = 64;
+
 /// A holder's metric label, and its shares of [`BASE_BYTES`] and of the memory beyond that.
 struct Shares {
     label: &'static str,
@@ -186,6 +190,24 @@ impl MemoryPlan {
     /// this limit idle replicas take half of `total_bytes` in addition to the pools.
     pub fn max_replicas(self) -> usize {
         self.total_bytes / 2 / REPLICA_BYTES
+    }
+
+    /// Returns the limit on indexed runs. Their memory belongs to no pool, and at this limit it is
+    /// an eighth of `total_bytes` in addition to the pools.
+    pub fn max_indexed_runs(self) -> usize {
+        self.total_bytes / 8 / INDEXED_RUN_BYTES
+    }
+
+    /// Returns the number of entries up to which the raft logs may grow under load. They then take
+    /// a sixteenth of `total_bytes` in addition to the pools.
+    pub fn max_replayed_entries(self) -> usize {
+        self.total_bytes / 16 / RAFT_ENTRY_BYTES
+    }
+
+    /// Returns the size up to which the raft logs may grow under load. They should stay in the page
+    /// cache, from which sealing reads them.
+    pub fn max_replayed_bytes(self) -> usize {
+        self.total_bytes / 2
     }
 
     /// Returns the default limit on the metadata image, which belongs to no pool either. The upper

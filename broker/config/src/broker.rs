@@ -218,7 +218,7 @@ broker_config! {
     slow_request_ms: u64 = "millrace.slow.request.ms";
     log_budget_bytes: i64 = "millrace.log.budget.bytes";
     log_limit_bytes: i64 = "millrace.log.limit.bytes";
-    log_replay_bytes: u64 = "millrace.log.replay.bytes";
+    log_replay_bytes: i64 = "millrace.log.replay.bytes";
     min_free_bytes: u64 = "millrace.min.free.bytes";
     memory_bytes: i64 = "millrace.memory.bytes";
     principal_allowance_percent: usize = "millrace.principal.allowance.percent";

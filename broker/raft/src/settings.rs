@@ -78,6 +78,18 @@ impl Default for RaftSettings {
 }
 
 impl RaftSettings {
+    /// Returns the settings for one of `workers` that write to the same log, and so share the limit
+    /// on unsynced bytes. Each keeps room for two groups that are at their own limit.
+    pub fn shared_by(&self, workers: usize) -> RaftSettings {
+        let least = self
+            .max_unsynced_bytes
+            .min(2 * self.max_uncommitted_bytes as usize);
+        RaftSettings {
+            max_unsynced_bytes: (self.max_unsynced_bytes / workers).max(least),
+            ..self.clone()
+        }
+    }
+
     pub(super) fn raft_config(&self, peer: PeerId, applied: Index) -> Config {
         Config {
             id: peer.0,

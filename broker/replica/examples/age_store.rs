@@ -1,11 +1,13 @@
 //! Gives the empty partitions of a stopped broker a long history, for the benchmark `aged_store`.
 //!
 //! ```text
-//! age_store LOG_DIRECTORY TOTAL_BYTES
+//! age_store LOG_DIRECTORY TOTAL_BYTES [indexed]
 //! ```
 //!
 //! The rows, the number of files and their lengths are those of a real store of that size. The data
 //! is sparse: each file has a few small batches and a hole, like a heavily compacted topic.
+//!
+//! With `indexed`, the history is a long shared log instead. Its runs cannot be read.
 
 use bytes::Bytes;
 use millrace_common::entry::SnapshotHeader;
@@ -15,14 +17,16 @@ use millrace_partition::{Partition, TopicConfig};
 use millrace_process::clock::now_ms;
 use millrace_rocksdb::{RocksColumnFamilies, RocksSettings};
 use millrace_storage::column_families::ColumnFamilies as _;
-use millrace_storage::disk::OsDisk;
+use millrace_storage::disk::{Disk, DiskFile, OsDisk};
 use millrace_storage::keys::{RunId, RunNumber};
+use millrace_storage::log::{Position, RecordLocation};
 use millrace_storage::log_dir::{LogDir, LogDirOptions};
-use millrace_storage::rows::{Placement, SealedRun};
+use millrace_storage::rows::{IndexLocation, Placement, SealedRun};
 use millrace_storage::run_file::{RunFile, RunFileBuilder};
 use millrace_wire::{BatchBuilder, BatchSettings};
 use raft::eraftpb::Snapshot;
 use std::fs::File;
+use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;
 
@@ -42,9 +46,10 @@ const OPEN_RUN_BLOCKS: i64 = 63;
 fn main() -> Result<()> {
     let mut args = std::env::args().skip(1);
     let (Some(path), Some(total_bytes)) = (args.next().map(PathBuf::from), args.next()) else {
-        return Err("usage: age_store LOG_DIRECTORY TOTAL_BYTES".into());
+        return Err("usage: age_store LOG_DIRECTORY TOTAL_BYTES [indexed]".into());
     };
     let total_bytes: f64 = total_bytes.parse()?;
+    let is_indexed = args.next().is_some();
 
     // Sparse files must allocate no space ahead.
     let settings = RocksSettings {
@@ -55,7 +60,7 @@ fn main() -> Result<()> {
         path.join("families"),
         &settings,
     )?);
-    let disk = Arc::new(OsDisk::open(path.join("log"))?);
+    let disk = Arc::new(SparseDisk(OsDisk::open(path.join("log"))?));
     let log_dir = LogDir::open(
         disk,
         families.clone(),
@@ -66,9 +71,13 @@ fn main() -> Result<()> {
         return Err("the log directory already has sealed records".into());
     }
 
-    // The rates are uneven: of 4,000 partitions, the first has 63 times the size of the last.
     let mut groups = log_dir.groups.ids();
     groups.retain(|group| *group != millrace_metadata::GROUP);
+    if is_indexed {
+        return write_long_log(&log_dir, &families, &groups, total_bytes as u64);
+    }
+
+    // The rates are uneven: of 4,000 partitions, the first has 63 times the size of the last.
     let weights = Vec::from_iter((1..=groups.len()).map(|rank| (rank as f64).sqrt().recip()));
     let bytes_per_weight = total_bytes / weights.iter().sum::<f64>();
 
@@ -88,6 +97,81 @@ fn main() -> Result<()> {
     }
     log_dir.append(&snapshots)?;
     Ok(log_dir.log.sync()?)
+}
+
+/// Adds empty segments to the log, and gives each partition an indexed run for each round.
+fn write_long_log(
+    log_dir: &LogDir,
+    families: &RocksColumnFamilies,
+    groups: &[RaftGroupId],
+    total_bytes: u64,
+) -> Result<()> {
+    let options = log_dir.options();
+    let round_bytes = options.max_replayed_bytes / 2;
+    let segments_per_round = round_bytes / options.log.segment_bytes;
+    let rounds = total_bytes / round_bytes;
+
+    let oldest = log_dir.log.oldest_segment().unwrap_or(1);
+    log_dir.log.retire(oldest + rounds * segments_per_round)?;
+
+    for (number, round) in (0..).step_by(groups.len()).zip(0..rounds) {
+        let segment = oldest + round * segments_per_round;
+        let position = Position { segment, offset: 0 };
+        let base_offset = Offset(round.cast_signed() * OFFSETS_PER_RUN);
+        let rows = (number + 1..).zip(groups).map(|(number, group)| {
+            let run = SealedRun {
+                number: RunNumber(number),
+                base_offset,
+                next_offset: base_offset + OFFSETS_PER_RUN,
+                bytes: round_bytes / groups.len() as u64,
+                max_timestamp_ms: now_ms(),
+                placement: Placement::Indexed(IndexLocation {
+                    first_segment: segment,
+                    record: RecordLocation { position, len: 1 },
+                }),
+            };
+            run.row(*group)
+        });
+        families.put(&Vec::from_iter(rows))?;
+    }
+
+    let log_end = Offset(rounds.cast_signed() * OFFSETS_PER_RUN);
+    let mut snapshots = Vec::new();
+    for group in groups {
+        snapshots.push((*group, stage_snapshot(log_dir, *group, log_end)?));
+    }
+    log_dir.append(&snapshots)?;
+    Ok(log_dir.log.sync()?)
+}
+
+/// A disk whose new files take no space.
+struct SparseDisk(OsDisk);
+
+impl Disk for SparseDisk {
+    fn create(&self, name: &str, len: u64) -> io::Result<Arc<dyn DiskFile>> {
+        let file = self.0.create(name, 0)?;
+        file.set_len(len).map(|()| file)
+    }
+
+    fn list(&self) -> io::Result<Vec<String>> {
+        self.0.list()
+    }
+
+    fn open(&self, name: &str) -> io::Result<Arc<dyn DiskFile>> {
+        self.0.open(name)
+    }
+
+    fn rename(&self, from: &str, to: &str) -> io::Result<()> {
+        self.0.rename(from, to)
+    }
+
+    fn remove(&self, name: &str) -> io::Result<()> {
+        self.0.remove(name)
+    }
+
+    fn free_bytes(&self) -> io::Result<u64> {
+        self.0.free_bytes()
+    }
 }
 
 struct HistoryWriter<'a> {

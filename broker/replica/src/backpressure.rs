@@ -1,8 +1,12 @@
-//! Slows the producers of one partition while a follower catches up. The snapshot transfer sets the
-//! limits, and the Produce handler waits for them.
+//! Slows producers down. The Produce handler waits for two kinds of [`Backpressure`]:
+//!
+//! - That of a partition, while a follower catches up. The snapshot transfer sets its limits.
+//! - That of a connection, while a log directory has a backlog. Every connection gets the same
+//!   limit, which falls as the backlog grows, so only the busiest ones are delayed.
 //!
 //! **Invariant:** every limit expires by itself, so a transfer that hangs delays nothing for long.
 
+use crate::PartitionHandle;
 use millrace_common::ports::PeerId;
 use parking_lot::Mutex;
 use std::time::{Duration, Instant};
@@ -13,6 +17,15 @@ pub const MAX_BACKPRESSURE_DELAY: Duration = Duration::from_secs(5);
 const BURST: Duration = Duration::from_millis(20);
 /// The longest wait that earlier appends can cause.
 const MAX_DEBT: Duration = Duration::from_secs(2);
+
+/// A connection's limit when a backlog begins. It is halved this many times, down to 16 KiB/s, by
+/// the backlog at which the log stalls.
+const MAX_BACKLOG_BYTES_PER_SECOND: f64 = (1 << 30) as f64;
+const BACKLOG_HALVINGS: f64 = 16.0;
+
+/// A broker's own producers are held responsible for at most this multiple of what they write. The
+/// rest of a backlog comes from other leaders, and delaying these producers would not end it.
+const MAX_BACKLOG_PER_PRODUCED: f64 = 4.0;
 
 #[derive(Default)]
 pub struct Backpressure {
@@ -82,9 +95,72 @@ impl Backpressure {
             .map(|limit| limit.bytes_per_second)
             .min();
         if let Some(rate) = lowest {
-            let cost = Duration::from_secs_f64(bytes as f64 / rate.max(1) as f64);
-            let start = state.resume_at.map_or(now, |at| at.max(now));
-            state.resume_at = Some((start + cost).min(now + MAX_DEBT).max(start));
+            state.delay(bytes, rate, now);
+        }
+    }
+
+    /// Counts an append against `bytes_per_second`.
+    fn charge_at(&self, bytes: usize, bytes_per_second: u64, now: Instant) {
+        self.state.lock().delay(bytes, bytes_per_second, now);
+    }
+}
+
+impl BackpressureState {
+    fn delay(&mut self, bytes: usize, bytes_per_second: u64, now: Instant) {
+        let cost = Duration::from_secs_f64(bytes as f64 / bytes_per_second.max(1) as f64);
+        let start = self.resume_at.map_or(now, |at| at.max(now));
+        self.resume_at = Some((start + cost).min(now + MAX_DEBT).max(start));
+    }
+}
+
+/// The backlog of a log directory at one moment.
+#[derive(Clone, Copy)]
+struct Backlog {
+    bytes: u64,
+    max_bytes: u64,
+    /// All bytes that the log has taken so far.
+    written_bytes: u64,
+}
+
+/// Derives the connections' limit from the backlog of one log directory.
+#[derive(Default)]
+pub(super) struct BacklogLimiter {
+    /// The bytes of this broker's producers among the newest in the log. Older ones count less.
+    produced_bytes: f64,
+    written_bytes: u64,
+}
+
+impl BacklogLimiter {
+    /// Counts `bytes` of a producer, and returns the limit on its connection in bytes per second.
+    fn admit(&mut self, bytes: usize, backlog: Backlog) -> u64 {
+        let max_bytes = backlog.max_bytes as f64;
+        let newly_written = backlog.written_bytes.saturating_sub(self.written_bytes);
+        self.written_bytes += newly_written;
+        self.produced_bytes *= (-(newly_written as f64) / max_bytes).exp();
+        self.produced_bytes += bytes as f64;
+
+        let own_bytes = (backlog.bytes as f64).min(MAX_BACKLOG_PER_PRODUCED * self.produced_bytes);
+        let halvings = BACKLOG_HALVINGS * (own_bytes / max_bytes).min(1.0);
+        (MAX_BACKLOG_BYTES_PER_SECOND / halvings.exp2()) as u64
+    }
+}
+
+impl PartitionHandle {
+    /// Delays the next request of a `connection` that appends `bytes`, if the partition's log
+    /// directory has a backlog.
+    pub fn charge_for_backlog(&self, connection: &Backpressure, bytes: usize) {
+        let log = &self.shared.location().log_dir.log;
+        let backlog_bytes = log.backlog_bytes();
+        if backlog_bytes > 0
+            && let Ok(host) = self.shared.host()
+        {
+            let backlog = Backlog {
+                bytes: backlog_bytes,
+                max_bytes: log.max_backlog_bytes(),
+                written_bytes: log.written_bytes(),
+            };
+            let limit = host.backlog_limiter.lock().admit(bytes, backlog);
+            connection.charge_at(bytes, limit, Instant::now());
         }
     }
 }
@@ -92,6 +168,31 @@ impl Backpressure {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    /// Returns the limit in KiB/s after a long time in which producers wrote `produced_percent`.
+    fn limit_kib(backlog_mib: u64, produced_percent: usize) -> u64 {
+        let mut limiter = BacklogLimiter::default();
+        let limits = (0..2000).map(|written_mib| {
+            let backlog = Backlog {
+                bytes: backlog_mib << 20,
+                max_bytes: 128 << 20,
+                written_bytes: written_mib << 20,
+            };
+            limiter.admit((produced_percent << 20) / 100, backlog)
+        });
+        limits.min().unwrap_or(0) >> 10
+    }
+
+    #[test]
+    fn connection_limit_falls_with_the_backlog() {
+        let limits = [8, 64, 128, 500].map(|backlog_mib| limit_kib(backlog_mib, 33));
+        assert_eq!(limits, [512 << 10, 4 << 10, 16, 16]);
+    }
+
+    #[test]
+    fn producers_are_not_starved_for_the_backlog_of_other_leaders() {
+        assert!(limit_kib(128, 5) > 100 << 10);
+    }
 
     #[test]
     fn lowest_limit_applies_until_it_is_lifted_or_expires() {

@@ -10,9 +10,9 @@ use millrace_common::ports::RaftGroupId;
 use millrace_metadata as metadata;
 use millrace_process::clock::now_ms;
 use millrace_storage as storage;
-use millrace_storage::erase::{Eraser, ErasureHost};
+use millrace_storage::erase::{Eraser, ErasureHost, VacatePace};
 use millrace_storage::seal::{Checkpoint, SealScope};
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::sync::atomic::AtomicBool;
 use std::sync::mpsc::{Receiver, RecvTimeoutError};
 use std::time::Duration;
@@ -37,10 +37,12 @@ pub(super) fn run(host: &LogDirHost, delay: Duration, stop: &Receiver<()>, urgen
             host,
             urgent,
             throttle: RefCell::new(throttle),
+            is_late: Cell::new(false),
         };
 
         let has_more =
             !host.log_thread.has_failed() && eraser.step(&host.log_dir, &context, now_ms());
+        host.sealing.set_erasure_late(context.is_late.get());
         pause = if has_more { Duration::ZERO } else { interval };
     }
 }
@@ -70,6 +72,8 @@ struct ErasureContext<'a> {
     host: &'a LogDirHost,
     urgent: &'a AtomicBool,
     throttle: RefCell<IoThrottle<'a>>,
+    /// Whether this step has found the pass late.
+    is_late: Cell<bool>,
 }
 
 impl ErasureHost for ErasureContext<'_> {
@@ -90,8 +94,11 @@ impl ErasureHost for ErasureContext<'_> {
         self.host.checkpoints(ids)
     }
 
-    fn vacate_oldest_segment(&self, bytes_per_second: u64) -> bool {
-        let sealer = Sealer::lock(self.host, self.urgent).with_min_rate(bytes_per_second);
+    fn vacate_oldest_segment(&self, pace: VacatePace) -> bool {
+        self.is_late.set(pace.is_late);
+        self.host.sealing.set_erasure_late(pace.is_late);
+
+        let sealer = Sealer::lock(self.host, self.urgent).with_min_rate(pace.bytes_per_second);
         // The sealer logs its errors.
         let Ok((has_shrunk, stuck)) = sealer.vacate_oldest_segment(SealScope::OlderHalf) else {
             return false;

@@ -25,6 +25,9 @@ pub(super) const OPEN_BYTES: u64 = 16 << 20;
 /// A round yields to other maintenance after this many sealing steps.
 const MAX_SEAL_STEPS: usize = 16;
 
+/// A round punches holes into this many segments of the log.
+const MAX_PUNCHED_SEGMENTS: u64 = 64;
+
 /// A round stops trimming runs once it has copied this many bytes.
 const MAX_TRIM_BYTES: u64 = 1 << 30;
 
@@ -45,6 +48,16 @@ pub(super) struct SpaceWork {
     due_retention: Mutex<BTreeSet<RaftGroupId>>,
     /// The followers that receive a snapshot transfer, which may be larger than the free space.
     importing: Mutex<BTreeSet<RaftGroupId>>,
+    punching: Mutex<PunchProgress>,
+}
+
+/// The state of the walks that punch holes into the indexed segments, newest first.
+#[derive(Default)]
+struct PunchProgress {
+    /// The current walk has yet to visit the segments below this one.
+    below: u64,
+    /// The size of the dead parts of the indexed segments that earlier walks have covered.
+    dead_bytes: u64,
 }
 
 impl SpaceWork {
@@ -93,6 +106,7 @@ impl LogDirHost {
 /// Runs one round. It costs almost nothing while no disk lacks space.
 pub(super) fn reclaim_space(host: &LogDirHost, urgent: &AtomicBool) {
     drop_early(host);
+    punch_holes(host, urgent);
     let due = std::mem::take(&mut *host.space_work.due_retention.lock());
     if !host.log_dir.space.has_free_space() {
         return reclaim_all(host, urgent);
@@ -122,6 +136,41 @@ fn drop_early(host: &LogDirHost) {
             host.space_work.watch(drop.group.id());
         }
     }
+}
+
+/// Frees deleted records among the indexed runs. A walk begins on a full disk after records have
+/// been deleted, and goes on when there is room again, because the first holes give only a little.
+fn punch_holes(host: &LogDirHost, urgent: &AtomicBool) {
+    let log_dir = &host.log_dir;
+    let log = &log_dir.log;
+    let oldest = log.oldest_segment().unwrap_or(0);
+    let mut progress = host.space_work.punching.lock();
+
+    if progress.below <= oldest {
+        if log_dir.space.has_free_space() {
+            *progress = PunchProgress::default();
+            return;
+        }
+
+        let segment_bytes = log.bytes().saturating_sub(log.replayed_bytes());
+        let dead_bytes = segment_bytes.saturating_sub(indexed::totals(log_dir).bytes);
+        if dead_bytes < progress.dead_bytes + log_dir.options().log.segment_bytes {
+            progress.dead_bytes = progress.dead_bytes.min(dead_bytes);
+            return;
+        }
+        *progress = PunchProgress {
+            below: log.replay_start(),
+            dead_bytes,
+        };
+    }
+
+    let first = progress.below.saturating_sub(MAX_PUNCHED_SEGMENTS);
+    let _sealer = Sealer::lock(host, urgent);
+    match indexed::punch_holes(log_dir, first..progress.below) {
+        Ok(bytes) => tracing::info!(path = host.path, bytes, "freed deleted records in the log"),
+        Err(error) => host.report_fault("cannot free deleted records in the log", &error),
+    }
+    progress.below = first;
 }
 
 /// Frees what it can in a full directory, and ends early once that accepts records again.
@@ -187,7 +236,7 @@ fn is_log_mostly_deleted(host: &LogDirHost) -> bool {
 
     let segment_bytes = log_dir.options().log.segment_bytes;
     let closed_bytes = log_dir.log.bytes().saturating_sub(segment_bytes);
-    unsealed_bytes + indexed::total_bytes(log_dir) < closed_bytes / 2
+    unsealed_bytes + indexed::totals(log_dir).bytes < closed_bytes / 2
 }
 
 /// Frees the removed records that share a run with live ones. It continues after the directory

@@ -1,5 +1,6 @@
 //! [`LogDirHost`] runs one log directory: its storage, raft workers, log thread and partitions.
 
+use super::backpressure::BacklogLimiter;
 use super::catch_up::ImportQueue;
 use super::failure::MetadataFailure;
 use super::faults::FaultyReplicas;
@@ -65,6 +66,7 @@ pub(super) struct LogDirHost {
     pub compacted: Mutex<BTreeSet<RaftGroupId>>,
     pub imports: ImportQueue,
     pub sealing: SealingState,
+    pub backlog_limiter: Mutex<BacklogLimiter>,
     pub space_work: SpaceWork,
     pub faulty: FaultyReplicas,
     /// The replicas that clients have used since the last [`super::Engine::take_traffic`].
@@ -113,6 +115,9 @@ impl LogDirHost {
             read_duration: self.log_dir.latency.current_read_duration(),
             log_bytes: self.log_dir.log.bytes(),
             log_budget_bytes: self.log_dir.log_budget_bytes(),
+            log_backlog_bytes: self.log_dir.log.backlog_bytes(),
+            replay_budget_bytes: self.log_dir.log.bounds().budget_bytes,
+            share_written_twice: self.sealing.share_written_twice(),
             column_family_bytes: self.log_dir.runs.disk_bytes().ok(),
             run_files: self.column_families.file_counts(),
             trash_bytes: self.column_families.trash_bytes(),
@@ -205,14 +210,15 @@ impl LogDirHost {
         }
 
         // Start the raft workers.
+        let worker_count = options.workers.max(1);
         let mut workers = Vec::new();
-        for n in 0..options.workers.max(1) {
+        for n in 0..worker_count {
             let runtime = RuntimeSettings {
                 name: format!("raft-{n} {name}"),
                 tick: options.tick,
                 ..Default::default()
             };
-            let settings = options.raft.clone();
+            let settings = options.raft.shared_by(worker_count);
             let submitters = log_thread.submitters();
             let transport = WorkerTransport::for_partitions(options);
             let faults = faulty.clone();
@@ -268,6 +274,7 @@ impl LogDirHost {
             compacted: Mutex::default(),
             imports: ImportQueue::default(),
             sealing: SealingState::default(),
+            backlog_limiter: Mutex::default(),
             space_work: SpaceWork::default(),
             faulty,
             busy: Mutex::default(),

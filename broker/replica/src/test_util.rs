@@ -26,6 +26,7 @@ pub fn options(dirs: &[&Path]) -> EngineOptions {
     options.log_dir.log_budget_bytes = 1 << 20;
     options.log_dir.log_limit_bytes = 2 << 20;
     options.log_dir.min_free_bytes = 1 << 20;
+    options.log_dir.seal_files = 4;
     // Delay retention, because the test records have old timestamps.
     options.maintenance.initial_delay = options.maintenance.retention_check_interval;
     options

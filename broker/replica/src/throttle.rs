@@ -19,6 +19,9 @@ const MIN_MOVED_PER_WRITTEN: f64 = 1.25;
 /// indexed runs are copied. They are not throttled between two copies, so it must be well below 1.
 const MAX_WRITTEN_PER_COPIED_OUT: f64 = 0.5;
 
+/// While erasure is late, producers get this part of the rate of any round.
+const MAX_WRITTEN_PER_HURRIED: f64 = 1.0 / 16.0;
+
 /// The number of bytes between pauses. It matches the size of the writes to a run's file.
 const STEP_BYTES: u64 = 1 << 20;
 /// A pause sleeps in slices of this length, so that it can end early.
@@ -103,6 +106,13 @@ impl<'a> IoThrottle<'a> {
         self.min_bytes_per_second = self.min_bytes_per_second.max(bytes_per_second as f64);
     }
 
+    /// Removes all pauses, and leaves producers only a small part of the disk.
+    pub fn hurry(&mut self) {
+        self.min_bytes_per_second = f64::INFINITY;
+        self.rates.unthrottled = 0;
+        self.rates.allowed_per_moved = MAX_WRITTEN_PER_HURRIED;
+    }
+
     /// Accounts for `bytes` more, and sleeps if the work is ahead of its target rate.
     pub fn pause(&mut self, bytes: u64) {
         self.moved += bytes;
@@ -123,7 +133,8 @@ impl<'a> IoThrottle<'a> {
 
     fn may_pause(&self) -> bool {
         let written = self.log_dir.log.written_bytes() - self.written_before;
-        let is_ahead = self.moved >= self.rates.required(written);
+        let is_ahead =
+            self.moved >= self.rates.required(written) && self.log_dir.log.backlog_bytes() == 0;
         is_ahead && self.log_dir.space.has_free_space() && !self.urgent.load(Ordering::Relaxed)
     }
 

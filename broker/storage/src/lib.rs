@@ -38,6 +38,7 @@ pub mod keys;
 pub mod log;
 pub mod log_dir;
 pub mod moving;
+mod parallel;
 pub mod planned_read;
 pub mod purge;
 pub mod read;

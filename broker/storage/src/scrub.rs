@@ -191,7 +191,7 @@ fn verify(
         bytes: 0,
     };
     let Some(file) = run.file() else {
-        indexed::scan(store, group, run, from, &mut |base, batches| {
+        indexed::scan(store, group, run, from, STEP_BYTES, &mut |base, batches| {
             let has_room = part.bytes < STEP_BYTES as u64;
             if has_room {
                 part.bytes += batches.len() as u64;

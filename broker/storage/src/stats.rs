@@ -14,6 +14,7 @@ pub(super) struct Counters {
     sealed_bytes: AtomicU64,
     sealed_runs: AtomicU64,
     indexed_bytes: AtomicU64,
+    copied_out_bytes: AtomicU64,
     column_family_bytes: AtomicU64,
     expired_bytes: AtomicU64,
     relocated_bytes: AtomicU64,
@@ -37,6 +38,8 @@ pub struct LogDirStats {
     pub sealed_runs: u64,
     /// Bytes of records that became indexed runs.
     pub indexed_bytes: u64,
+    /// The part of `sealed_bytes` that was copied from indexed runs.
+    pub copied_out_bytes: u64,
     /// Bytes written to the files of sealed, compacted, imported and moved runs, including their
     /// indexes.
     pub column_family_bytes: u64,
@@ -81,6 +84,10 @@ impl Counters {
         self.indexed_bytes.fetch_add(bytes, Ordering::Relaxed);
     }
 
+    pub fn copied_out(&self, bytes: u64) {
+        self.copied_out_bytes.fetch_add(bytes, Ordering::Relaxed);
+    }
+
     pub fn wrote_to_run(&self, bytes: u64) {
         self.column_family_bytes.fetch_add(bytes, Ordering::Relaxed);
     }
@@ -115,6 +122,7 @@ impl Counters {
             sealed_bytes: get(&self.sealed_bytes),
             sealed_runs: get(&self.sealed_runs),
             indexed_bytes: get(&self.indexed_bytes),
+            copied_out_bytes: get(&self.copied_out_bytes),
             column_family_bytes: get(&self.column_family_bytes),
             expired_bytes: get(&self.expired_bytes),
             relocated_bytes: get(&self.relocated_bytes),

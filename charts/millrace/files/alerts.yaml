@@ -255,6 +255,18 @@ groups:
             {{ $value | humanizeDuration }}.
           runbook: docs/operations/runbooks.md#millraceslowdisk
 
+      # A backlog of 16 MiB limits each connection to 256 MiB/s, and every 8 MiB more halve that.
+      - alert: MillraceProducersSlowed
+        expr: avg_over_time(millrace_log_backlog_bytes[5m]) > 16 * 1024 * 1024
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: The busiest producers are slowed down, because a disk cannot keep up.
+          description: >-
+            Writes to {{ $labels.directory }} on {{ or $labels.pod $labels.instance }} of
+            {{ $labels.job }} are {{ $value | humanize1024 }}B too far ahead of sealing.
+          runbook: docs/operations/runbooks.md#millraceproducersslowed
+
       - alert: MillraceWritesStalled
         expr: rate(millrace_log_stall_duration_seconds_sum[5m]) > 0.1
         for: 10m

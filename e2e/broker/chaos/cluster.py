@@ -13,6 +13,8 @@ SETTINGS = {
     "log.retention.check.interval.ms": 10_000,
     # Lets the balancer act between two faults.
     "millrace.balancer.interval.ms": 1000,
+    # This is the default with twelve cores.
+    "millrace.raft.workers": 3,
     # The smallest possible shared log, so that few writes force records into column families.
     "millrace.log.budget.bytes": 128 << 20,
     "millrace.log.limit.bytes": 192 << 20,

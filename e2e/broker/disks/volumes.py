@@ -90,8 +90,8 @@ class Writer:
     It does not retry, and a failed write is no error. Records are two hours old while `is_old`.
     """
 
-    def __init__(self, cluster, topic, assignment=ASSIGNMENT, value_bytes=VALUE_BYTES):
-        config = SMALL_RUNS | {"min.insync.replicas": len(assignment[0]) // 2 + 1}
+    def __init__(self, cluster, topic, assignment=ASSIGNMENT, value_bytes=VALUE_BYTES, config=None):
+        config = SMALL_RUNS | {"min.insync.replicas": len(assignment[0]) // 2 + 1} | (config or {})
         create_topic(cluster, topic, len(assignment), config, replica_assignment=assignment)
         self.topic, self.is_old = topic, True
         self.partitions = [Partition(cluster, topic, number) for number in range(len(assignment))]
@@ -184,18 +184,26 @@ class Writer:
             assert [each.offset for each in stored] == [each.offset for each in positions]
 
     def assert_only_old_records_are_deleted(self):
+        deleted = self.acknowledged.keys() - self._read_kept_records().keys()
+        assert [position for position in deleted if not self.acknowledged[position].is_old] == []
+
+    def assert_newest_records_are_kept(self, size_bytes):
+        # The size of a batch includes its headers.
+        assert len(self._read_kept_records()) * self._value_bytes >= 0.99 * size_bytes
+
+    def _read_kept_records(self):
+        """Checks and returns the acknowledged records from the log start offsets on."""
         starts = [_log_start(partition) for partition in self.partitions]
         kept = {
             (partition, offset): record
             for (partition, offset), record in self.acknowledged.items()
             if offset >= starts[partition]
         }
-        deleted = self.acknowledged.keys() - kept.keys()
-        assert [position for position in deleted if not self.acknowledged[position].is_old] == []
 
         with open_consumer(self._cluster, config={"auto.offset.reset": "earliest"}) as consumer:
             consumer.assign([TopicPartition(self.topic, *start) for start in enumerate(starts)])
             self._assert_reads(consumer, kept)
+        return kept
 
     def _assert_reads(self, consumer, records):
         # The log may also have records whose writes failed or timed out.

@@ -184,6 +184,7 @@ CASES = {
     ],
     "BrokerSick": single("broker_symptom", 1, 0, briefly(1, 1), symptom="slow_syncs"),
     "SlowDisk": [syncs(fast=90, slow=10), syncs(fast=999, slow=1), syncs(fast=0, slow=0)],
+    "ProducersSlowed": single("log_backlog_bytes", 40 << 20, 0, briefly(40 << 20, 3)),
     "WritesStalled": single("log_stall_duration_seconds_sum", rising(12), rising(1)),
     "ReplicasOffline": single("partitions", 1, 0, state="offline")
     + single("partitions", 1, state="leader"),

@@ -8,6 +8,7 @@
 #include <dlfcn.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <limits.h>
 #include <linux/filter.h>
 #include <linux/seccomp.h>
 #include <pthread.h>
@@ -15,6 +16,7 @@
 #include <stdint.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 #include <sys/mman.h>
 #include <sys/prctl.h>
 #include <sys/syscall.h>
@@ -25,6 +27,7 @@
 /* The layout of the control file, which the test changes while the process runs. */
 struct faults {
   _Atomic int64_t sync_delay_ms;
+  _Atomic int64_t run_sync_delay_ms;
   _Atomic int64_t read_delay_ms;
   _Atomic int64_t clock_offset_s;
 };
@@ -85,7 +88,14 @@ int fsync(int file) {
   return syscall(SYS_fsync, file);
 }
 
+static bool is_sealed_run(int file) {
+  char link[32], path[PATH_MAX] = {};
+  snprintf(link, sizeof link, "/proc/self/fd/%d", file);
+  return readlink(link, path, sizeof path - 1) > 0 && strstr(path, "/families/runs/");
+}
+
 int fdatasync(int file) {
+  if (faults->run_sync_delay_ms && is_sealed_run(file)) delay(&faults->run_sync_delay_ms);
   delay(&faults->sync_delay_ms);
   return syscall(SYS_fdatasync, file);
 }

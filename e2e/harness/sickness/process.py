@@ -24,6 +24,8 @@ class Faults(ctypes.Structure):
 
     _fields_ = [
         ("sync_delay_ms", ctypes.c_int64),
+        # This delays only sealing.
+        ("run_sync_delay_ms", ctypes.c_int64),
         ("read_delay_ms", ctypes.c_int64),
         ("clock_offset_s", ctypes.c_int64),
     ]

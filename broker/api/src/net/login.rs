@@ -151,6 +151,7 @@ pub async fn run(
         read_ahead: Default::default(),
         deferred_appends: Default::default(),
         early_batches: Default::default(),
+        backpressure: Default::default(),
         software: handshake.software,
         last_resort_since: Default::default(),
         client: Default::default(),

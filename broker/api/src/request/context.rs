@@ -55,6 +55,8 @@ pub struct Caller {
     pub deferred_appends: DeferredAppends,
     /// Orders this connection's appends to partitions that are being created.
     pub(crate) early_batches: Mutex<EarlyBatches>,
+    /// Slows this connection's appends down while sealing cannot keep up with them.
+    pub(crate) backpressure: millrace_replica::Backpressure,
     /// The client's software name and version, once reported in ApiVersions (KIP-511).
     pub software: OnceLock<(String, String)>,
     /// When the client said that it can reach no other broker.

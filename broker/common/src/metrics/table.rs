@@ -284,7 +284,17 @@ metrics! {
     LOG_SIZE: Gauge "millrace_log_size_bytes" ["directory"]
         "Bytes in use in the shared log (see millrace.log.budget.bytes).",
     LOG_BUDGET: Gauge "millrace_log_budget_bytes" ["directory"]
-        "The size to which the shared log may grow now. By default it follows the free space.",
+        "The size to which the shared log may grow now. By default it follows the free space \
+         and the size of the indexed runs.",
+    LOG_REPLAY_BUDGET: Gauge "millrace_log_replay_budget_bytes" ["directory"]
+        "The size of the log's newest part, from which followers catch up without a snapshot \
+         transfer, and which a restart replays (see millrace.log.replay.bytes).",
+    LOG_BACKLOG: Gauge "millrace_log_backlog_bytes" ["directory"]
+        "Bytes by which writes are further ahead of sealing than they may be. While it is above \
+         0, the busiest producers are slowed down.",
+    WRITTEN_TWICE: Gauge "millrace_written_twice_ratio" ["directory"]
+        "The share of recent writes that sealing has written to the disk a second time. It covers \
+         ten minutes, or up to two hours at a low rate, and is absent without writes.",
     COLUMN_FAMILY_SIZE: Gauge "millrace_column_family_size_bytes" ["directory"]
         "Size of the RocksDB column family files."
         ; "kafka.log:type=Log,name=Size",
@@ -297,13 +307,16 @@ metrics! {
         ; "kafka.log:type=LogFlushStats,name=LogFlushRateAndTimeMs",
     LOG_STALL_DURATION: Histogram "millrace_log_stall_duration_seconds" ["directory"]
         "Time that writes waited for older records to be moved out of the shared log. Stalls mean \
-         that more data arrives than the disk can sustain.",
+         that more data arrives than the disk can sustain, although producers are slowed down.",
     LOG_RELOCATED: Counter "millrace_log_relocated_bytes" ["directory"]
         "Bytes copied to the head of the shared log because they cannot be sealed. If this \
          increases, a partition has no quorum or a replica is offline.",
     INDEXED_BYTES: Counter "millrace_indexed_bytes" ["directory"]
         "Bytes of records left in the shared log as indexed runs. Those that do not expire there \
          are sealed later.",
+    COPIED_OUT_BYTES: Counter "millrace_copied_out_bytes" ["directory"]
+        "Bytes of indexed runs that did not expire in time, and were read back to be sealed. A \
+         raised retention or an outage of the bucket causes this.",
     SEALED_BYTES: Counter "millrace_sealed_bytes" ["directory"]
         "Bytes of records sealed, that is, moved from the shared log into the files of runs.",
     SEALED_RUNS: Counter "millrace_sealed_runs" ["directory"]

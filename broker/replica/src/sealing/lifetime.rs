@@ -1,132 +1,146 @@
-//! Predicts whether a partition's records leave the disk before the shared log needs their space.
+//! Predicts which partitions' records leave the disk before the shared log needs their space.
 //!
 //! If they do, an indexed run saves copying them. If they do not, it is cheaper to copy them early,
 //! while they are in the page cache. A wrong prediction costs only disk bandwidth.
+//!
+//! A record's *span* is the amount by which the log grows while the record is on the disk. The log
+//! must be as long as the longest span of an indexed partition.
 
+use millrace_common::ports::RaftGroupId;
 use millrace_partition::TopicConfig;
-use millrace_storage::log_dir::{LogDir, LogDirOptions};
-use std::collections::VecDeque;
-use std::time::{Duration, Instant};
+use millrace_storage::log_dir::LogBudget;
+use millrace_storage::retention::Retention;
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
 
-/// A record must expire within this part of the time that the log takes to fill its budget. The
-/// rest allows for the intervals of retention and uploads.
-const MAX_LIFETIME_PER_BUDGET: f64 = 0.75;
+/// A prediction may use this part of each limit. The rest allows for the intervals of retention and
+/// uploads, and for changes of the load.
+const USABLE_SHARE: f64 = 0.75;
 
-/// An erasure pass waits for indexed runs to expire for a third of `millrace.erase.delay.ms`.
-const ERASE_DELAY_DIVISOR: u32 = 3;
+/// Reading one partition from the log takes a disk operation for each entry, so a partition with
+/// smaller entries than these on average may have only a span of [`MAX_SMALL_ENTRIES_SPAN_BYTES`].
+/// The full batches of a Java producer with default settings are large enough.
+const MIN_LARGE_ENTRY_BYTES: u64 = 12 << 10;
+const MAX_SMALL_ENTRIES_SPAN_BYTES: u64 = 64 << 30;
 
-/// The times at which the shared log reached certain sizes, over its largest possible budget.
-pub(super) struct LogPace {
-    /// The bytes written by each time, oldest first, about one segment apart.
-    samples: VecDeque<(Instant, u64)>,
-    segment_bytes: u64,
-    max_bytes: u64,
+/// One partition's part in the recent writes.
+#[derive(Clone)]
+pub(super) struct PartitionLoad {
+    pub group: RaftGroupId,
+    pub config: Arc<TopicConfig>,
+    /// The partition's records and entries in the replayed log.
+    pub tail_bytes: u64,
+    pub tail_entries: u64,
+    /// The sealed records that wait for their upload to the bucket.
+    pub pending_upload_bytes: u64,
 }
 
-impl LogPace {
-    pub fn new(options: &LogDirOptions, now: Instant) -> LogPace {
-        LogPace {
-            samples: [(now, 0)].into(),
-            segment_bytes: options.log.segment_bytes,
-            max_bytes: options.max_log_budget_bytes,
-        }
-    }
+/// The limits of a log directory, and its pace.
+pub(super) struct IndexingLimits<'a> {
+    pub budget: LogBudget,
+    pub max_lifetime: Duration,
+    pub max_runs: usize,
+    /// A round covers this much of the log, and adds a run to each busy partition.
+    pub round_bytes: u64,
+    /// Returns the bytes that the log takes in a given time.
+    pub bytes_in: &'a dyn Fn(Duration) -> u64,
+}
 
-    pub fn record(&mut self, now: Instant, written: u64) {
-        if self
-            .samples
-            .back()
-            .is_none_or(|(_, before)| written - before >= self.segment_bytes)
+/// A partition whose records would fit in the log, if the other partitions allow.
+struct Candidate {
+    group: RaftGroupId,
+    span_bytes: f64,
+    /// The partition's part of all writes.
+    share: f64,
+}
+
+/// Returns the limits on a topic's records on the disk.
+pub(super) fn local_retention(config: &TopicConfig) -> Retention {
+    let (max_age_ms, max_bytes) = match config.tiering {
+        Some(tiering) => (tiering.local_retention_ms, tiering.local_retention_bytes),
+        None => (config.retention_ms, config.retention_bytes),
+    };
+    Retention {
+        max_age_ms,
+        max_bytes,
+        ..Retention::default()
+    }
+}
+
+/// Returns the partitions that should get indexed runs. Those with the shortest spans come first.
+pub(super) fn short_lived(
+    loads: &[PartitionLoad],
+    limits: &IndexingLimits<'_>,
+) -> BTreeSet<RaftGroupId> {
+    let total_bytes: u64 = loads.iter().map(|load| load.tail_bytes).sum();
+    let mut candidates: Vec<Candidate> = loads
+        .iter()
+        .filter_map(|load| candidate(load, total_bytes, limits))
+        .collect();
+    candidates.sort_by(|a, b| a.span_bytes.total_cmp(&b.span_bytes));
+
+    // A longer log is acceptable only if enough of it is live. That can hold for many partitions
+    // together although it does not for the first of them.
+    let mut live_bytes = 0.0;
+    let mut runs = 0.0;
+    let mut accepted = 0;
+    for (count, candidate) in (1..).zip(&candidates) {
+        live_bytes += candidate.share * candidate.span_bytes;
+        runs += candidate.span_bytes / limits.round_bytes as f64;
+
+        let dead_bytes = candidate.span_bytes - live_bytes;
+        if dead_bytes <= usable(limits.budget.max_dead_bytes)
+            && runs <= usable(limits.max_runs as u64)
         {
-            self.samples.push_back((now, written));
-            while self
-                .samples
-                .get(1)
-                .is_some_and(|(_, before)| written - before >= self.max_bytes)
-            {
-                self.samples.pop_front();
-            }
+            accepted = count;
         }
     }
 
-    /// Returns how long the newest `bytes` took to write, or would take at the rate so far.
-    fn time_for(&self, bytes: u64, now: Instant) -> Duration {
-        let written = self.samples.back().map_or(0, |(_, written)| *written);
-        let older = self
-            .samples
-            .partition_point(|(_, before)| written - before >= bytes);
-        let (since, before) = self.samples[older.saturating_sub(1)];
-        scale(now - since, bytes, written - before)
-    }
+    let accepted = &candidates[..accepted];
+    accepted.iter().map(|candidate| candidate.group).collect()
 }
 
-/// Returns `duration` times `numerator / denominator`, or the maximum if that is out of range.
-fn scale(duration: Duration, numerator: u64, denominator: u64) -> Duration {
-    let seconds = duration.as_secs_f64() * numerator as f64 / denominator as f64;
-    Duration::try_from_secs_f64(seconds).unwrap_or(Duration::MAX)
-}
-
-/// Selects the partitions that get indexed runs in one round.
-#[derive(Debug)]
-pub(super) enum ShortLivedRule {
-    /// The budget has no room for indexed segments, or the cluster does not allow them yet.
-    None,
-    /// An administrator has set a large budget, which asks for records to stay in the log.
-    All,
-    Within {
-        max_lifetime: Duration,
-        /// How long the replayed log took to write.
-        replayed_time: Duration,
-    },
-}
-
-impl ShortLivedRule {
-    pub fn new(
-        log_dir: &LogDir,
-        pace: &LogPace,
-        erase_delay: Duration,
-        now: Instant,
-    ) -> ShortLivedRule {
-        let budget = log_dir.log_budget_bytes();
-        let log = &log_dir.log;
-        if budget / 2 < log.bounds().budget_bytes {
-            return ShortLivedRule::None;
-        }
-        if log_dir.options().max_log_budget_bytes < budget {
-            return ShortLivedRule::All;
-        }
-        let usable = (budget as f64 * MAX_LIFETIME_PER_BUDGET) as u64;
-        ShortLivedRule::Within {
-            max_lifetime: pace
-                .time_for(usable, now)
-                .min(erase_delay / ERASE_DELAY_DIVISOR),
-            replayed_time: pace.time_for(log.replayed_bytes(), now),
-        }
+fn candidate(
+    load: &PartitionLoad,
+    total_bytes: u64,
+    limits: &IndexingLimits<'_>,
+) -> Option<Candidate> {
+    // Log compaction reads and rewrites the runs anyway.
+    let policy = load.config.cleanup_policy;
+    if policy.is_compact() || !policy.is_delete() || load.tail_bytes == 0 {
+        return None;
     }
 
-    /// `tail_bytes` returns the size of the partition's records in the replayed log.
-    pub fn applies_to(&self, config: &TopicConfig, tail_bytes: impl FnOnce() -> u64) -> bool {
-        // Log compaction reads and rewrites the runs anyway.
-        if config.cleanup_policy.is_compact() {
-            return false;
-        }
-        let (max_lifetime, replayed_time) = match self {
-            ShortLivedRule::None => return false,
-            ShortLivedRule::All => return true,
-            ShortLivedRule::Within {
-                max_lifetime,
-                replayed_time,
-            } => (*max_lifetime, *replayed_time),
-        };
-        let (max_age_ms, max_bytes) = match config.tiering {
-            Some(tiering) => (tiering.local_retention_ms, tiering.local_retention_bytes),
-            None => (config.retention_ms, config.retention_bytes),
-        };
-        let expires_by_age = |ms: i64| Duration::from_millis(ms.unsigned_abs()) <= max_lifetime;
-        let expires_by_size = |bytes| scale(replayed_time, bytes, tail_bytes()) <= max_lifetime;
-        config.cleanup_policy.is_delete()
-            && (max_age_ms.is_some_and(expires_by_age) || max_bytes.is_some_and(expires_by_size))
+    let share = load.tail_bytes as f64 / total_bytes as f64;
+    let retention = local_retention(&load.config);
+    let by_age = retention
+        .max_age_ms
+        .map(|ms| Duration::from_millis(ms.unsigned_abs()))
+        .filter(|age| *age <= limits.max_lifetime)
+        .map(|age| (limits.bytes_in)(age) as f64);
+    let by_size = retention
+        .max_bytes
+        .map(|bytes| bytes as f64 / share)
+        .filter(|span| *span <= (limits.bytes_in)(limits.max_lifetime) as f64);
+    let by_retention = by_age.into_iter().chain(by_size).reduce(f64::min)?;
+
+    // Records stay until they are uploaded, however short their local retention is.
+    let span_bytes = by_retention.max(load.pending_upload_bytes as f64 / share);
+
+    let mut max_bytes = limits.budget.max_bytes;
+    if load.tail_bytes < load.tail_entries * MIN_LARGE_ENTRY_BYTES {
+        max_bytes = max_bytes.min(MAX_SMALL_ENTRIES_SPAN_BYTES);
     }
+    (span_bytes <= usable(max_bytes)).then_some(Candidate {
+        group: load.group,
+        span_bytes,
+        share,
+    })
+}
+
+fn usable(limit: u64) -> f64 {
+    limit as f64 * USABLE_SHARE
 }
 
 #[cfg(test)]
@@ -134,47 +148,104 @@ mod tests {
     use super::*;
     use millrace_partition::config::CleanupPolicy;
 
+    const MIB: u64 = 1 << 20;
     const GIB: u64 = 1 << 30;
 
-    #[test]
-    fn pace_follows_the_newest_writes_and_extrapolates_beyond_them() {
-        let options = LogDirOptions {
-            max_log_budget_bytes: 16 * GIB,
-            ..LogDirOptions::default()
+    /// Returns a partition with entries of 16 KiB.
+    fn keeping(minutes: i64, tail_mib: u64) -> PartitionLoad {
+        let config = TopicConfig {
+            retention_ms: Some(minutes * 60_000),
+            ..TopicConfig::default()
         };
-        let start = Instant::now();
-        let at = |seconds| start + Duration::from_secs(seconds);
-        let mut pace = LogPace::new(&options, start);
-        assert_eq!(pace.time_for(GIB, at(10)), Duration::MAX);
-        (1..=4).for_each(|n| pace.record(at(100 * n), n * GIB));
-        assert_eq!(pace.time_for(8 * GIB, at(400)).as_secs(), 800);
-        (5..=100).for_each(|n| pace.record(at(396 + n), n * GIB));
-        assert_eq!(pace.time_for(8 * GIB, at(496)).as_secs(), 8);
-        assert_eq!(pace.samples.len(), 17);
+        PartitionLoad {
+            group: RaftGroupId(0),
+            config: Arc::new(config),
+            tail_bytes: tail_mib * MIB,
+            tail_entries: tail_mib * 64,
+            pending_upload_bytes: 0,
+        }
+    }
+
+    fn changed(mut load: PartitionLoad, change: impl FnOnce(&mut TopicConfig)) -> PartitionLoad {
+        change(Arc::make_mut(&mut load.config));
+        load
+    }
+
+    /// Returns the positions of the partitions that are indexed on a volume of a terabyte.
+    fn indexed(mib_per_second: u64, loads: impl IntoIterator<Item = PartitionLoad>) -> Vec<u64> {
+        let limits = IndexingLimits {
+            budget: LogBudget {
+                max_bytes: 450 * GIB,
+                max_dead_bytes: 64 * GIB,
+            },
+            max_lifetime: Duration::from_hours(2),
+            max_runs: 2_000_000,
+            round_bytes: 512 * MIB,
+            bytes_in: &|duration| duration.as_secs() * mib_per_second * MIB,
+        };
+        let numbered = (0..).zip(loads).map(|(number, load)| PartitionLoad {
+            group: RaftGroupId(number),
+            ..load
+        });
+        let groups = short_lived(&Vec::from_iter(numbered), &limits);
+        groups.into_iter().map(|group| group.0).collect()
     }
 
     #[test]
-    fn only_records_that_expire_in_time_are_short_lived() {
-        let rule = ShortLivedRule::Within {
-            max_lifetime: Duration::from_secs(600),
-            replayed_time: Duration::from_secs(60),
+    fn hour_of_records_is_written_once_up_to_ninety_mib_per_second() {
+        let topic = || vec![keeping(60, 1); 2000];
+        assert_eq!(indexed(90, topic()).len(), 2000);
+        assert!(indexed(100, topic()).is_empty());
+    }
+
+    #[test]
+    fn records_that_stay_longer_than_two_hours_are_copied() {
+        assert_eq!(indexed(1, [keeping(120, 1), keeping(121, 1)]), [0]);
+
+        let by_size = |gib| {
+            changed(keeping(10_000, 1), |config| {
+                config.retention_bytes = Some(gib * GIB);
+            })
         };
-        let config = |retention_ms, retention_bytes| TopicConfig {
-            retention_ms,
-            retention_bytes,
-            ..TopicConfig::default()
+        assert_eq!(indexed(1, [by_size(3), by_size(4)]), [0]);
+    }
+
+    #[test]
+    fn compacted_topic_is_copied() {
+        let compacted = changed(keeping(1, 1), |config| {
+            config.cleanup_policy = CleanupPolicy::Compact;
+        });
+        assert!(indexed(1, [compacted]).is_empty());
+    }
+
+    #[test]
+    fn long_log_is_not_kept_for_a_small_part_of_the_writes() {
+        assert_eq!(indexed(60, [keeping(60, 9), keeping(10_000, 1)]), [0]);
+        assert!(indexed(60, [keeping(60, 5), keeping(10_000, 5)]).is_empty());
+        assert_eq!(indexed(60, [keeping(60, 1), keeping(5, 9)]), [1]);
+    }
+
+    #[test]
+    fn small_entries_stay_only_in_a_short_log() {
+        let small = |minutes| PartitionLoad {
+            tail_entries: 1024,
+            ..keeping(minutes, 1)
         };
-        assert!(rule.applies_to(&config(Some(600_000), None), || 0));
-        assert!(!rule.applies_to(&config(Some(600_001), None), || 0));
-        assert!(!rule.applies_to(&config(None, None), || GIB));
-        assert!(rule.applies_to(&config(None, Some(GIB)), || GIB / 8));
-        assert!(!rule.applies_to(&config(None, Some(GIB)), || GIB / 16));
-        assert!(!rule.applies_to(&config(None, Some(GIB)), || 0));
-        let compacted = TopicConfig {
-            cleanup_policy: CleanupPolicy::Compact,
-            ..config(Some(1), None)
+        assert_eq!(indexed(60, [small(10), small(60), keeping(60, 98)]), [0, 2]);
+    }
+
+    #[test]
+    fn partition_whose_uploads_are_stuck_is_copied() {
+        let stuck = |gib| PartitionLoad {
+            pending_upload_bytes: gib * GIB,
+            ..keeping(1, 1)
         };
-        assert!(!rule.applies_to(&compacted, || GIB));
-        assert!(!ShortLivedRule::All.applies_to(&compacted, || GIB));
+        assert_eq!(indexed(60, [stuck(300)]), [0]);
+        assert!(indexed(60, [stuck(400)]).is_empty());
+    }
+
+    #[test]
+    fn runs_must_fit_in_memory() {
+        assert!(indexed(90, vec![keeping(60, 1); 10_000]).is_empty());
     }
 }

@@ -7,7 +7,7 @@ use millrace_storage as storage;
 use millrace_storage::seal::{self, SealReport, SealScope, Throttle};
 use millrace_storage::{indexed, retention};
 use parking_lot::MutexGuard;
-use std::sync::atomic::AtomicBool;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 /// The pause between releasing two log segments, since each release takes the log's lock.
@@ -250,12 +250,27 @@ impl<'a> Sealer<'a> {
             return copy(&mut |bytes| throttle.pause(bytes));
         }
 
-        let log_thread = &self.host.log_thread;
+        let log = &self.host.log_dir.log;
+        let sealing = &self.host.sealing;
+        if sealing.is_erasure_late.load(Ordering::Relaxed) {
+            throttle.hurry();
+        }
+
+        // If each round forgave the backlog, short rounds would not limit the producers at all.
+        let carried_bytes = sealing.carried_backlog_bytes.load(Ordering::Relaxed);
+        let allowance =
+            |throttle: &IoThrottle<'_>| throttle.allowance().saturating_sub(carried_bytes);
         let result = copy(&mut |bytes| {
             throttle.pause(bytes);
-            log_thread.set_write_allowance(Some(throttle.allowance()));
+            log.set_write_allowance(Some(allowance(&throttle)));
         });
-        log_thread.set_write_allowance(None);
+
+        let backlog_bytes = log.written_bytes().saturating_sub(allowance(&throttle));
+        let carried_bytes = backlog_bytes.min(log.max_backlog_bytes());
+        sealing
+            .carried_backlog_bytes
+            .store(carried_bytes, Ordering::Relaxed);
+        log.set_write_allowance(None);
         result
     }
 

@@ -102,6 +102,36 @@ fn default_budget_keeps_only_short_lived_records_in_the_log() {
     }
 }
 
+#[test]
+fn records_are_copied_while_there_are_too_many_indexed_runs() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let mut options = large_budget(dir.path());
+    options.log_dir.max_indexed_runs = 2;
+    let (engine, handle) = open_with_leader(&options, &TopicConfig::default());
+    write(&engine, &handle, 5);
+
+    let totals = millrace_storage::indexed::totals(&engine.log_dirs[0].host.log_dir);
+    assert_eq!(totals.runs, 2);
+    assert!(engine.stats()[0].sealed_bytes > 0);
+}
+
+#[test]
+fn replayed_log_follows_the_load_within_its_limits() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let mut options = large_budget(dir.path());
+    options.log_dir.max_replay_growth_bytes = 2 << 20;
+    let (engine, handle) = open_with_leader(&options, &TopicConfig::default());
+    let log = &engine.log_dirs[0].host.log_dir.log;
+    let batch = batch("k", &[&"v".repeat(RECORD_BYTES)]);
+
+    wait_until("the largest budget", || {
+        append(&handle, batch.clone()).expect("append");
+        log.bounds().budget_bytes == 3 << 20
+    });
+    assert_eq!(log.bounds().limit_bytes, 9 << 19);
+    wait_until("a smaller budget", || log.bounds().budget_bytes < 3 << 20);
+}
+
 fn add_partition(engine: &Engine, config: TopicConfig) -> PartitionHandle {
     let created = engine.create(&[(RaftGroupId(2), config)]);
     let handle = created.expect("create").remove(0);

@@ -392,6 +392,15 @@ fn directories(families: &mut Vec<MetricFamily>, broker: &Broker) {
         each(&table::LOG_BUDGET, |directory| {
             Some(MetricValue::Integer(directory.log_budget_bytes))
         }),
+        each(&table::LOG_REPLAY_BUDGET, |directory| {
+            Some(MetricValue::Integer(directory.replay_budget_bytes))
+        }),
+        each(&table::LOG_BACKLOG, |directory| {
+            Some(MetricValue::Integer(directory.log_backlog_bytes))
+        }),
+        each(&table::WRITTEN_TWICE, |directory| {
+            directory.share_written_twice.map(MetricValue::Float)
+        }),
         each(&table::COLUMN_FAMILY_SIZE, |directory| {
             directory.column_family_bytes.map(MetricValue::Integer)
         }),
@@ -414,6 +423,9 @@ fn directories(families: &mut Vec<MetricFamily>, broker: &Broker) {
         }),
         each(&table::INDEXED_BYTES, |directory| {
             Some(MetricValue::Integer(directory.stats.indexed_bytes))
+        }),
+        each(&table::COPIED_OUT_BYTES, |directory| {
+            Some(MetricValue::Integer(directory.stats.copied_out_bytes))
         }),
         each(&table::SEALED_BYTES, |directory| {
             Some(MetricValue::Integer(directory.stats.sealed_bytes))

@@ -4,25 +4,28 @@
 use super::{SHUTDOWN_GRACE_PERIOD, ServerError};
 use crate::identity::BrokerIdentity;
 use crate::memory;
-use millrace_api::{Broker, net};
+use millrace_api::Broker;
 use millrace_cluster::ClusterBuilder;
-use millrace_common::memory_plan::MemoryHolder;
+use millrace_common::memory_plan::{MemoryHolder, MemoryPlan};
 use millrace_config::BrokerConfig;
 use millrace_metadata as metadata;
 use millrace_replica::{self as replica, Engine, EngineOptions, ProducerLimit, SharedNetwork};
+use millrace_storage::erase;
 use millrace_storage::log_dir::LogDirOptions;
 use millrace_wire::buffer;
-use rustix::process::{Resource, getrlimit};
 use std::num::NonZero;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio_util::sync::CancellationToken;
 
-/// Each segment of 64 MiB takes a file descriptor, and a read of its header at startup.
-const MAX_DEFAULT_LOG_BUDGET_BYTES: u64 = 64 << 30;
-
 /// With this many sealing threads, the log thread is a directory's slowest stage.
 const MAX_SEAL_THREADS: usize = 4;
+
+/// This many operations at a time hide the latency of a network volume.
+const SEAL_FILES: usize = 8;
+
+/// The largest default budget of the replayed log.
+const MAX_REPLAYED_BYTES: u64 = 8 << 30;
 
 /// The cleaner's key map may take `millrace.memory.bytes` divided by this, which is far more than
 /// its share of the memory plan. Only a round over millions of keys needs that much.
@@ -39,19 +42,6 @@ pub(super) async fn open_engine(
     buffer::set_max_idle_bytes(memory::plan(config).max_idle_buffer_bytes());
 
     let mut options = engine_options(config);
-    let max_bytes = max_open_log_bytes(config, &options.log_dir);
-    if options.log_dir.log_budget_bytes > max_bytes {
-        tracing::warn!(
-            max_bytes,
-            "millrace.log.budget.bytes needs more open files than client connections may leave, so \
-             a log directory could fail; lower the budget, or raise the hard limit on open files"
-        );
-    } else if options.log_dir.max_log_budget_bytes == max_bytes {
-        tracing::info!(
-            max_bytes,
-            "the open file limit lowers the default log budget"
-        );
-    }
     options.metadata_peer = identity.metadata_replica;
     options.bootstraps_metadata = false;
     options.network = SharedNetwork(cluster.network());
@@ -129,10 +119,11 @@ fn engine_options(config: &BrokerConfig) -> EngineOptions {
     };
     options.tick = Duration::from_millis(config.raft_tick_ms);
     set_log_bounds(config, &mut options.log_dir);
-    options.log_dir.max_replayed_bytes = config.log_replay_bytes;
     options.log_dir.seal_threads = (cores / 4).clamp(2, MAX_SEAL_THREADS).min(cores);
+    options.log_dir.seal_files = SEAL_FILES;
     options.log_dir.min_free_bytes = config.min_free_bytes;
     let plan = memory::local_plan(config);
+    set_log_memory(config, plan, &mut options.log_dir);
 
     // The coordinators' records are bounded by the pool for responses, and by its overdrafts.
     let raft = &mut options.raft;
@@ -191,41 +182,35 @@ fn set_log_bounds(config: &BrokerConfig, options: &mut LogDirOptions) {
             limit,
         ),
         (None, None) => {
+            // Erasure must be able to copy the whole log in time.
+            let delay = Duration::from_millis(config.erase_delay_ms.unsigned_abs());
+            let copy_seconds = erase::max_indexed_lifetime(delay).as_secs();
             options.max_log_budget_bytes =
-                MAX_DEFAULT_LOG_BUDGET_BYTES.min(max_open_log_bytes(config, options));
+                default_budget.max(copy_seconds * erase::ASSUMED_COPY_BYTES_PER_SECOND);
             (default_budget, default_limit)
         }
     };
     options.set_log_bounds(budget, limit);
 }
 
-/// Returns the largest log budget whose segments fit in the open file limit. The minimum default
-/// budget is always allowed.
-fn max_open_log_bytes(config: &BrokerConfig, options: &LogDirOptions) -> u64 {
-    let max_files = getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX);
-    let segments = max_open_segments(max_files, config.log_dirs.len(), config.max_open_files);
-    segments
-        .saturating_mul(options.log.segment_bytes)
-        .max(LogDirOptions::default().log_budget_bytes)
-}
+/// Applies `millrace.log.replay.bytes`, and limits the parts of a log that take memory.
+fn set_log_memory(config: &BrokerConfig, plan: MemoryPlan, options: &mut LogDirOptions) {
+    let directories = config.log_dirs.len();
+    options.max_indexed_runs = plan.max_indexed_runs() / directories;
+    options.max_replayed_entries = (plan.max_replayed_entries() / directories) as u64;
 
-/// Returns how many segment files each log directory may keep open. Segments get half of the file
-/// descriptors that client connections and RocksDB leave. Probes and other brokers need the rest.
-fn max_open_segments(max_files: u64, log_dirs: usize, rocksdb_files: i32) -> u64 {
-    let reserved = max_files - net::max_connections_for(Some(max_files)) as u64;
-    (reserved / log_dirs as u64).saturating_sub(rocksdb_files.try_into().unwrap_or(0)) / 2
+    if let Ok(bytes) = u64::try_from(config.log_replay_bytes) {
+        options.max_replayed_bytes = bytes;
+    } else {
+        let max_bytes = MAX_REPLAYED_BYTES.min((plan.max_replayed_bytes() / directories) as u64);
+        options.max_replay_growth_bytes = max_bytes.saturating_sub(options.max_replayed_bytes);
+    }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
     use millrace_config::ConfigSources;
-
-    #[test]
-    fn log_segments_leave_files_for_clients_and_rocksdb() {
-        let segments = |max_files| max_open_segments(max_files, 2, 1000);
-        assert_eq!([1024, 16_000, 1_000_000].map(segments), [0, 500, 62_000]);
-    }
 
     #[test]
     fn rocksdb_settings_are_applied() {

@@ -18,6 +18,7 @@ pub async fn start_server(directory: &Path, overrides: &[String]) -> Server {
         "millrace.metrics.listener=127.0.0.1:0".to_owned(),
         "millrace.control.listener=127.0.0.1:0".to_owned(),
         "millrace.raft.tick.ms=10".to_owned(),
+        "millrace.raft.workers=3".to_owned(),
         "millrace.min.free.bytes=0".to_owned(),
         // Tests write records with old timestamps, which retention would delete.
         "log.initial.task.delay.ms=300000".to_owned(),

@@ -377,6 +377,8 @@ fn apply_limits(limits: EngineLimits, options: &mut EngineOptions) {
     log_dir.base_run_bytes = limits.run_bytes;
     log_dir.cache_bytes = limits.tail_cache_bytes;
     log_dir.seal_threads = limits.seal_threads;
+    log_dir.seal_files = limits.seal_threads;
+    log_dir.max_replay_growth_bytes = 0;
 
     options.raft.max_append_bytes = limits.max_append_bytes;
     options.raft.max_elections = limits.max_elections;

@@ -280,6 +280,10 @@ struct FakeFile {
 }
 
 impl DiskFile for FakeFile {
+    fn punch_hole(&self, range: std::ops::Range<u64>) -> io::Result<()> {
+        self.write_at(&vec![0; (range.end - range.start) as usize], range.start)
+    }
+
     fn len(&self) -> io::Result<u64> {
         let _state = self.disk.lock_if_running()?;
         Ok(self.contents.lock().data.len() as u64)

@@ -17,6 +17,7 @@ pub use os::{OsDisk, OsFile};
 pub use volatile_cache::VolatileCacheDisk;
 
 use std::io;
+use std::ops::Range;
 use std::sync::Arc;
 
 /// A directory without subdirectories. Creating, renaming and removing a file are durable on
@@ -50,8 +51,18 @@ pub trait DiskFile: Send + Sync {
     fn read_cached_at(&self, _buffer: &mut [u8], _offset: u64) -> bool {
         false
     }
+    /// Starts to read `range` into the page cache, and does not wait for it.
+    fn prefetch(&self, _range: Range<u64>) {}
     /// Asks the page cache to drop the file's synced pages, so that the next read needs the disk.
     fn evict_from_cache(&self) {}
+    /// Frees the space of `range`, which then reads as zeros. Does nothing if that is unsupported.
+    fn punch_hole(&self, _range: Range<u64>) -> io::Result<()> {
+        Ok(())
+    }
+    /// Returns true if writing to the file could need more space.
+    fn has_holes(&self) -> bool {
+        false
+    }
     /// Makes earlier writes durable (fdatasync).
     fn sync(&self) -> io::Result<()>;
     /// Truncates the file or extends it with zeros. Durable on return.

@@ -8,7 +8,7 @@ use rustix::fs::{FallocateFlags, fallocate, fstatvfs};
 use rustix::io::Errno;
 use std::fs::{self, File, OpenOptions};
 use std::io;
-use std::os::unix::fs::FileExt;
+use std::os::unix::fs::{FileExt, MetadataExt};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -137,8 +137,28 @@ impl DiskFile for OsFile {
     }
 
     #[cfg(target_os = "linux")]
+    fn prefetch(&self, range: std::ops::Range<u64>) {
+        let len = std::num::NonZero::new(range.end - range.start);
+        let _ = rustix::fs::fadvise(&self.0, range.start, len, rustix::fs::Advice::WillNeed);
+    }
+
+    #[cfg(target_os = "linux")]
     fn evict_from_cache(&self) {
         let _ = rustix::fs::fadvise(&self.0, 0, None, rustix::fs::Advice::DontNeed);
+    }
+
+    #[cfg(target_os = "linux")]
+    fn punch_hole(&self, range: std::ops::Range<u64>) -> io::Result<()> {
+        let flags = FallocateFlags::PUNCH_HOLE | FallocateFlags::KEEP_SIZE;
+        match fallocate(&self.0, flags, range.start, range.end - range.start) {
+            Ok(()) | Err(Errno::OPNOTSUPP | Errno::NOSYS) => Ok(()),
+            Err(errno) => Err(errno.into()),
+        }
+    }
+
+    fn has_holes(&self) -> bool {
+        let is_allocated = |metadata: fs::Metadata| metadata.blocks() * 512 >= metadata.len();
+        !self.0.metadata().is_ok_and(is_allocated)
     }
 
     fn sync(&self) -> io::Result<()> {
@@ -167,6 +187,20 @@ mod tests {
         assert!(bytes.iter().all(|b| *b == 0));
         let error = disk.create("a", 1).err().map(|e| e.kind());
         assert_eq!(error, Some(io::ErrorKind::AlreadyExists));
+    }
+
+    #[test]
+    #[cfg(target_os = "linux")]
+    fn punched_hole_is_noticed() {
+        let dir = tempfile::tempdir().unwrap();
+        let file = OsDisk::open(dir.path())
+            .unwrap()
+            .create("a", 1 << 20)
+            .unwrap();
+        assert!(!file.has_holes());
+        file.punch_hole(4096..64 << 10).unwrap();
+        assert!(file.has_holes());
+        assert_eq!(file.len().unwrap(), 1 << 20);
     }
 
     #[test]

@@ -36,6 +36,24 @@ const MAX_STARTUP_WAIT_MS: i64 = 60_000;
 /// If the eraser has not checked for removals for this long, the status assumes that there was one.
 const MAX_CHECK_AGE_MS: i64 = 10_000;
 
+/// The rate at which a disk is assumed to copy the records of the shared log.
+pub const ASSUMED_COPY_BYTES_PER_SECOND: u64 = 64 << 20;
+
+/// Returns how long records may stay in indexed runs, and a copy of the whole log may take. It is
+/// the time for which a pass waits for such runs to expire, but never more than by default.
+pub fn max_indexed_lifetime(delay: Duration) -> Duration {
+    (delay / 3).min(Duration::from_hours(2))
+}
+
+/// How fast a pass has to empty the old segments.
+#[derive(Clone, Copy, Debug)]
+pub struct VacatePace {
+    /// Throttling must allow at least this rate.
+    pub bytes_per_second: u64,
+    /// The copy has fallen so far behind that producers must leave it the disk.
+    pub is_late: bool,
+}
+
 /// The operations of a pass that need the running replicas or the real RocksDB.
 pub trait ErasureHost {
     /// Returns whether the group is a partition replica that is running.
@@ -47,9 +65,8 @@ pub trait ErasureHost {
     fn deleted_to(&self, id: RaftGroupId) -> Offset;
     fn checkpoints(&self, ids: Vec<RaftGroupId>) -> Vec<Checkpoint>;
     /// Copies the oldest segment's entries to the column families or relocates them, and releases
-    /// unneeded segments. Returns whether any entries left the segment. Throttling must allow at
-    /// least `bytes_per_second`, or the pass would be late.
-    fn vacate_oldest_segment(&self, bytes_per_second: u64) -> bool;
+    /// unneeded segments. Returns whether any entries left the segment.
+    fn vacate_oldest_segment(&self, pace: VacatePace) -> bool;
     /// Receives the bytes that the rewrite of a run reads and writes, and may block.
     fn throttle(&self, bytes: u64);
     /// Deletes what is left of removed files. Unless `is_urgent` is set, it may return false
@@ -234,6 +251,7 @@ impl Eraser {
             since_ms,
             overdue_ms: since_ms.max(now_ms.saturating_sub(self.delay_ms / 3)),
             max_wait_ms: (self.delay_ms / 3 * 2).saturating_sub(now_ms - since_ms),
+            max_overrun_ms: self.delay_ms / 10,
         };
         match pass.step(log_dir, host, times) {
             PassProgress::Advanced => return true,

@@ -5,7 +5,7 @@
 //! records of the others on disk.
 
 use super::trim::TrimBatch;
-use super::{ErasureHost, earlier};
+use super::{ASSUMED_COPY_BYTES_PER_SECOND, ErasureHost, VacatePace, earlier};
 use crate::error::Error;
 use crate::log_dir::LogDir;
 use crate::runs::sweep;
@@ -13,9 +13,6 @@ use millrace_common::ports::RaftGroupId;
 
 /// A pass abandons a segment or a group after this many consecutive steps without progress.
 const MAX_STALLED_STEPS: u32 = 16;
-
-/// The rate at which the log is assumed to be copied when a pass must hurry, 64 MiB/s.
-const MIN_COPIED_BYTES_PER_MS: u64 = 64 << 10;
 
 /// The number of groups that one step sweeps and trims, unless their runs are large.
 const MAX_GROUPS_PER_STEP: usize = 64;
@@ -56,6 +53,8 @@ pub(super) struct PassTimes {
     pub overdue_ms: i64,
     /// How much longer the pass may wait for records to go away by themselves.
     pub max_wait_ms: i64,
+    /// The pass is late if it would still be copying this long after that wait.
+    pub max_overrun_ms: i64,
 }
 
 pub(super) enum PassProgress {
@@ -87,7 +86,7 @@ impl ErasurePass {
         }
         let progress = match self.stage {
             PassStage::Roll => self.roll(log_dir),
-            PassStage::Vacate(below) => self.vacate(log_dir, host, below, times.max_wait_ms),
+            PassStage::Vacate(below) => self.vacate(log_dir, host, below, times),
             PassStage::Runs(from) => self.clean_runs(log_dir, host, from, times),
             PassStage::Purge => self.purge(host, times.max_wait_ms <= 0),
         };
@@ -109,19 +108,26 @@ impl ErasurePass {
         log_dir: &LogDir,
         host: &dyn ErasureHost,
         below: u64,
-        max_wait_ms: i64,
+        times: PassTimes,
     ) -> Result<PassProgress, Error> {
         let oldest_segment = || log_dir.log.lock().oldest_segment();
         let oldest = oldest_segment();
         if oldest < below {
-            // Indexed runs are expected to expire soon, which saves copying them.
-            let copy_ms = (log_dir.log.bytes() / MIN_COPIED_BYTES_PER_MS).cast_signed();
-            if copy_ms < max_wait_ms && log_dir.log.has_indexed_segments() {
+            // Indexed runs are expected to expire soon, which saves copying them. Segments that
+            // expire shorten the copy, so the wait goes on for as long as they do.
+            let remaining_bytes = (below - oldest) * log_dir.options.log.segment_bytes;
+            let copy_ms = (remaining_bytes * 1000 / ASSUMED_COPY_BYTES_PER_SECOND).cast_signed();
+            let has_indexed_segments = log_dir.log.has_indexed_segments();
+            if has_indexed_segments && copy_ms < times.max_wait_ms {
                 return Ok(PassProgress::Waiting);
             }
-            let remaining_bytes = (below - oldest) * log_dir.options.log.segment_bytes;
-            let bytes_per_second = remaining_bytes * 1000 / max_wait_ms.max(1).cast_unsigned();
-            if host.vacate_oldest_segment(bytes_per_second) || oldest_segment() > oldest {
+
+            let overrun_ms = copy_ms.saturating_sub(times.max_wait_ms);
+            let pace = VacatePace {
+                bytes_per_second: remaining_bytes * 1000 / times.max_wait_ms.max(1).cast_unsigned(),
+                is_late: has_indexed_segments && overrun_ms > times.max_overrun_ms,
+            };
+            if host.vacate_oldest_segment(pace) || oldest_segment() > oldest {
                 self.stalled_steps = 0;
                 return Ok(PassProgress::Advanced);
             }

@@ -32,7 +32,8 @@ pub fn pinning_oldest_segment(log_dir: &LogDir) -> (Vec<RaftGroupId>, u64) {
 
 fn runs_starting_by(group: &GroupStorage, segment: u64) -> Vec<SealedRun> {
     let sealed = group.sealed.lock();
-    if sealed.row.is_quarantined() {
+    let oldest = sealed.runs.oldest_indexed_segment();
+    if sealed.row.is_quarantined() || oldest.is_none_or(|oldest| oldest > segment) {
         return Vec::new();
     }
 
@@ -83,6 +84,7 @@ pub fn copy_out_oldest(
         copy_batch(log_dir, copies, throttle, &mut report)?;
     }
     log_dir.counters.sealed(report.runs, report.bytes);
+    log_dir.counters.copied_out(report.bytes);
 
     while let Some(bytes) = log_dir.salvage.write_next_run(oldest)? {
         report.runs += 1;

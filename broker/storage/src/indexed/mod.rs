@@ -7,19 +7,23 @@
 //!
 //! - `format.rs`: the encoding of a run index.
 //! - `copy_out.rs`: copying a run to a file, when its segment is needed.
+//! - `holes.rs`: freeing the space of deleted records before that, on a full disk.
 //!
 //! **Invariants:** an index is durable before its row is written. A segment is not released while a
 //! listed run has entries in it, unless the run's records have been salvaged.
 
 mod copy_out;
 mod format;
+mod holes;
 
 pub use copy_out::{copy_out_oldest, pinning_oldest_segment};
+pub use holes::punch_holes;
 
 use crate::error::Error;
 use crate::group_log::EntryRef;
 use crate::log::{LogReader, Record, RecordLocation, RecordRef};
-use crate::log_dir::{LogDir, LogDirOptions};
+use crate::log_dir::{GroupStorage, LogDir, LogDirOptions};
+use crate::retention::Retention;
 use crate::rows::{IndexLocation, Placement, SealedRun};
 use crate::run_file::{BlockHandle, IndexEntry, IndexTarget};
 use crate::runs::RunStore;
@@ -38,14 +42,38 @@ pub(crate) fn max_entries(options: &LogDirOptions) -> u64 {
     MAX_ENTRIES_PER_RUN.min(options.log.segment_bytes / 4 / format::MAX_ENTRY_BYTES)
 }
 
-/// Returns the size of the records in all indexed runs.
-pub fn total_bytes(log_dir: &LogDir) -> u64 {
-    let mut bytes = 0;
+/// The number of indexed runs, and the size of their records.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct IndexedTotals {
+    pub runs: usize,
+    pub bytes: u64,
+}
+
+/// Returns the totals of all groups.
+pub fn totals(log_dir: &LogDir) -> IndexedTotals {
+    let mut totals = IndexedTotals::default();
     for group in log_dir.groups.all() {
-        let runs = &group.sealed.lock().runs;
-        bytes += runs.indexed().map(|run| run.bytes).sum::<u64>();
+        let of_group = group.sealed.lock().runs.indexed_totals();
+        totals.runs += of_group.runs;
+        totals.bytes += of_group.bytes;
     }
-    bytes
+    totals
+}
+
+/// Returns the size of a group's indexed runs from `from` on that are beyond `retention`.
+pub fn overdue_bytes(group: &GroupStorage, from: Offset, retention: Retention, now_ms: i64) -> u64 {
+    let cutoff_ms = retention.max_age_ms.map(|ms| now_ms.saturating_sub(ms));
+    let mut newer_bytes = 0;
+    let mut overdue_bytes = 0;
+    for run in group.runs().from(from).iter().rev() {
+        let is_overdue = retention.max_bytes.is_some_and(|max| newer_bytes >= max)
+            || cutoff_ms.is_some_and(|cutoff_ms| run.max_timestamp_ms < cutoff_ms);
+        if is_overdue && run.index_location().is_some() {
+            overdue_bytes += run.bytes;
+        }
+        newer_bytes += run.bytes;
+    }
+    overdue_bytes
 }
 
 /// Durably appends an index for each of `selections`, and returns their runs.
@@ -236,12 +264,13 @@ pub fn scan_intact(
 }
 
 /// Visits the entries of an indexed run until `visit` returns false, starting with the last entry
-/// that begins at or before `from`.
+/// that begins at or before `from`. The caller expects to visit about `readahead_bytes`.
 pub(crate) fn scan(
     store: &RunStore,
     group: RaftGroupId,
     run: &SealedRun,
     from: Offset,
+    readahead_bytes: usize,
     visit: &mut dyn FnMut(Offset, &[u8]) -> bool,
 ) -> Result<(), Error> {
     let id = run.id(group);
@@ -254,6 +283,13 @@ pub(crate) fn scan(
     let entries = &entries[skipped..];
 
     let locations = Vec::from_iter(entries.iter().filter_map(|(_, entry)| entry.on_disk()));
+    let mut ahead_bytes = 0;
+    let ahead = locations.iter().take_while(|(_, location)| {
+        ahead_bytes += location.len as usize;
+        ahead_bytes <= readahead_bytes
+    });
+    reader.prefetch(&locations[..ahead.count()]);
+
     let mut bases = entries.iter().map(|(base, _)| *base);
     let read = reader.read_entries(&locations, group, &mut |data| {
         bases.next().is_some_and(|base| visit(base, &data))

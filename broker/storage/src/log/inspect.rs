@@ -270,9 +270,7 @@ pub fn open_reader(directory: &Path, numbers: RangeInclusive<u64>) -> (LogReader
     for number in numbers {
         let name = segment::name(number);
         match SegmentFile::open(&directory.join(&name)) {
-            Ok(file) => {
-                live.write().insert(number, Arc::new(file.segment));
-            }
+            Ok(file) => live.push(Arc::new(file.segment)),
             Err(error) => {
                 first_error.get_or_insert(match error {
                     OpenError::Log(error) => error,

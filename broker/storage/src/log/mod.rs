@@ -80,6 +80,7 @@ pub use error::Error;
 pub use format::decode_record;
 pub use reader::LogReader;
 pub use recovery::ACCEPT_LOSS_FILE;
+pub(crate) use writer::PAGE_BYTES;
 pub use writer::{PendingSync, ReleasedSegment, SharedLog};
 
 use bytes::Bytes;

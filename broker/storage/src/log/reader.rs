@@ -10,6 +10,7 @@ use millrace_common::ports::{Index, RaftGroupId};
 use millrace_wire::buffer::PooledBuffer;
 use raft::eraftpb::Entry;
 use rustix::io::Errno;
+use std::ops::Range;
 use std::sync::Arc;
 
 /// Entries at most this far apart are fetched in one read. The gaps hold other groups' entries.
@@ -37,27 +38,36 @@ impl LogReader {
 
     /// Returns the number of the oldest segment, without waiting for the writer.
     pub fn oldest_segment(&self) -> Option<u64> {
-        self.live.read().keys().next().copied()
+        self.live.numbers().map(|numbers| *numbers.start())
+    }
+
+    pub(crate) fn segment_len(&self, segment: u64) -> Option<u64> {
+        self.live.len_of(segment)
+    }
+
+    /// Frees the space of `holes` in a segment that is not replayed.
+    pub(crate) fn punch_holes(&self, segment: u64, holes: &[Range<u64>]) -> Result<(), Error> {
+        let segment = self.live.open(segment)?;
+        let punched = holes
+            .iter()
+            .try_for_each(|hole| segment.file.punch_hole(hole.clone()));
+        punched.map_err(|error| Error::io("punch a hole into", &segment.name, &error))
     }
 
     /// Returns whether `location` is before the valid end of its segment, without reading it.
     pub fn contains(&self, location: RecordLocation) -> bool {
-        let live = self.live.read();
         let Position { segment, offset } = location.position;
-        let valid_end = match live.get(&(segment + 1)) {
-            Some(next) => Some(u64::from(next.header.previous_end)),
-            None => live.get(&segment).map(|newest| newest.len),
+        let Some(len) = self.live.len_of(segment) else {
+            return false;
         };
-        live.contains_key(&segment)
-            && Some(u64::from(offset) + u64::from(location.len)) <= valid_end
+        let valid_end = self.live.valid_end(segment).map_or(len, u64::from);
+        u64::from(offset) + u64::from(location.len) <= valid_end
     }
 
     /// Returns the newest segment from `first` on in which a read has found corruption, and the
     /// error.
     pub fn newest_corrupt_segment(&self, first: u64) -> Option<(u64, Error)> {
-        let live = self.live.read();
-        let mut segments = live.range(first..).rev();
-        segments.find_map(|(number, segment)| Some((*number, segment.corruption.get()?.clone())))
+        self.live.newest_corrupt(first)
     }
 
     /// Verifies the block at `at` as a replay would, and returns the position of the next block.
@@ -71,12 +81,9 @@ impl LogReader {
             return Ok(None);
         }
         let number = at.segment;
-        let segment = self.live.get(number);
-        let segment = segment.ok_or(Error::SegmentReleased { segment: number })?;
+        let segment = self.live.open(number)?;
 
-        // The header of the next segment says where this one ends.
-        let next = self.live.get(number + 1);
-        let end = next.map_or(synced.offset, |next| next.header.previous_end);
+        let end = self.live.valid_end(number).unwrap_or(synced.offset);
         if at.offset >= end {
             return Ok(Some(Position {
                 segment: number + 1,
@@ -103,7 +110,7 @@ impl LogReader {
 
     /// Visits the records of a segment's intact blocks.
     pub fn scan_segment(&self, number: u64, visit: &mut dyn FnMut(RecordLocation, Record)) {
-        let Some(segment) = self.live.get(number) else {
+        let Ok(segment) = self.live.open(number) else {
             return;
         };
         let blocks = BlockReader {
@@ -165,7 +172,7 @@ impl LogReader {
         group: RaftGroupId,
         index: Index,
     ) -> Option<Entry> {
-        let segment = self.segment(location).ok()?;
+        let segment = self.live.get(location.position.segment)?;
         let mut bytes = PooledBuffer::for_overwrite(location.len as usize);
         let offset = u64::from(location.position.offset);
         segment
@@ -179,8 +186,26 @@ impl LogReader {
     /// Returns whether the first byte at `location` is in the page cache.
     pub fn is_cached(&self, location: RecordLocation) -> bool {
         let offset = u64::from(location.position.offset);
-        self.segment(location)
-            .is_ok_and(|segment| segment.file.read_cached_at(&mut [0], offset))
+        self.live
+            .get(location.position.segment)
+            .is_some_and(|segment| segment.file.read_cached_at(&mut [0], offset))
+    }
+
+    /// Asks the disk for all of `entries` at once, so that reading them need not wait for each in
+    /// turn.
+    pub fn prefetch(&self, entries: &[(Index, RecordLocation)]) {
+        let by_segment =
+            entries.chunk_by(|(_, a), (_, b)| a.position.segment == b.position.segment);
+        for mut rest in by_segment {
+            let Ok(segment) = self.segment(rest[0].1) else {
+                return;
+            };
+            while let Some((_, first)) = rest.first() {
+                let (count, end) = adjacent(rest);
+                segment.file.prefetch(first.position.offset.into()..end);
+                rest = &rest[count..];
+            }
+        }
     }
 
     /// Calls `visit` with the data of each of `entries` (index and location) until it returns
@@ -192,14 +217,18 @@ impl LogReader {
         visit: &mut dyn FnMut(Bytes) -> bool,
     ) -> Result<(), Error> {
         let mut rest = entries;
+        let mut opened: Option<Arc<Segment>> = None;
         while let Some((_, first)) = rest.first() {
-            let segment = self.segment(*first)?;
+            let segment = match opened {
+                Some(ref segment) if segment.header.number == first.position.segment => segment,
+                _ => opened.insert(self.segment(*first)?),
+            };
             let start = u64::from(first.position.offset);
             let (count, end) = adjacent(rest);
             let mut buffer = PooledBuffer::for_overwrite((end - start) as usize);
 
             let (together, remaining) = rest.split_at(count);
-            if let Err(error) = self.fill(&segment, start, &mut buffer) {
+            if let Err(error) = self.fill(segment, start, &mut buffer) {
                 if count == 1 {
                     return Err(error);
                 }
@@ -216,7 +245,7 @@ impl LogReader {
             let bytes = buffer.freeze();
             for (index, location) in together {
                 let at = (u64::from(location.position.offset) - start) as usize;
-                let entry = self.entry(&segment, *location, &bytes, at, group, *index)?;
+                let entry = self.entry(segment, *location, &bytes, at, group, *index)?;
                 if !visit(entry.data) {
                     return Ok(());
                 }
@@ -227,10 +256,7 @@ impl LogReader {
     }
 
     fn segment(&self, location: RecordLocation) -> Result<Arc<Segment>, Error> {
-        let segment = location.position.segment;
-        self.live
-            .get(segment)
-            .ok_or(Error::SegmentReleased { segment })
+        self.live.open(location.position.segment)
     }
 
     fn bytes(&self, segment: &Segment, offset: u64, len: u32) -> Result<Bytes, Error> {
@@ -307,7 +333,7 @@ impl LogReader {
     /// may have been recycled, so the data is not really corrupt. Real corruption is remembered.
     fn classify_error(&self, segment: &Segment, error: Error) -> Error {
         let number = segment.header.number;
-        if self.live.get(number).is_none() {
+        if self.live.len_of(number).is_none() {
             return Error::SegmentReleased { segment: number };
         }
 

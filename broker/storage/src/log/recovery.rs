@@ -12,6 +12,7 @@ use super::format::{SEGMENT_HEADER_LEN, SEGMENT_HEADER_USED};
 use super::segment::{self, FileName, LiveSegments, Segment, SpareSegments};
 use super::{Error, LogOptions, Position, Record, RecordLocation, end_marker};
 use crate::disk::Disk;
+use crate::parallel;
 use bytes::Bytes;
 use std::fmt::Display;
 use std::sync::Arc;
@@ -19,6 +20,9 @@ use tracing::warn;
 
 /// The read size for scans that do not follow block boundaries.
 const CHUNK_BYTES: u64 = 1 << 20;
+
+const MIN_HEADERS_PER_THREAD: usize = 256;
+const MAX_HEADER_THREADS: usize = 16;
 
 /// An administrator creates this file to have the next open discard the corrupt end of the log.
 pub const ACCEPT_LOSS_FILE: &str = "accept-data-loss";
@@ -91,16 +95,21 @@ pub(super) fn recover<E: Display>(
     let (numbers, spares) = list(disk, options)?;
     let required = RequiredEnd::read(&**disk, referenced)?;
     let live = LiveSegments::default();
-    let mut next_number = numbers.first().copied().unwrap_or(1);
-    for number in &numbers {
-        if *number != next_number {
-            let missing = segment::name(next_number);
-            return Err(Error::corrupt(&missing, 0, "the segment is missing"));
-        }
+    if let Some([before, _]) = numbers.array_windows().find(|[a, b]| a + 1 != *b) {
+        let missing = segment::name(before + 1);
+        return Err(Error::corrupt(&missing, 0, "the segment is missing"));
+    }
+
+    // The newest segment is always replayed.
+    let older = &numbers[..numbers.len().saturating_sub(1)];
+    let (indexed, replayed) = numbers.split_at(older.partition_point(|n| *n < replay_start));
+    for (header, len) in read_headers(&**disk, indexed, &required)? {
+        live.push_closed(header, len, disk.clone());
+    }
+    for number in replayed {
         let is_last = Some(number) == numbers.last();
         if let Some(opened) = open_segment(&**disk, *number, is_last, &required)? {
-            live.write().insert(*number, Arc::new(opened));
-            next_number += 1;
+            live.push(Arc::new(opened));
         }
     }
     if numbers.last().copied().unwrap_or(0) < required.position.segment {
@@ -108,23 +117,21 @@ pub(super) fn recover<E: Display>(
         required.report_loss(&missing, 0, "the segment is missing")?;
     }
 
-    let segments: Vec<Arc<Segment>> = live.read().values().cloned().collect();
-    if segments.is_empty() {
-        next_number = next_number.max(referenced.segment + 1);
-    }
-    for pair in segments.windows(2) {
-        if pair[0].header.number >= replay_start {
-            replay_closed(&pair[0], pair[1].header.previous_end, replay)?;
-        }
-    }
+    let first_number = numbers.first().copied().unwrap_or(1);
+    let mut next_number = first_number.max(referenced.segment + 1);
     let mut previous_end = 0;
-    if let Some(last) = segments.last() {
+    if let Some(newest) = live.numbers().map(|numbers| *numbers.end()) {
+        for number in first_number.max(replay_start)..newest {
+            let end = live.valid_end(number).unwrap_or(0);
+            replay_closed(&*live.open(number)?, end, replay)?;
+        }
+
         // The segment's number is not reused even if it has no valid blocks, because a group row
         // may record a position in it as the lower bound for later records.
-        let tail = replay_last(last, &required, replay)?;
-        let persisted = persist_tail(last, &tail)?;
-        live.write()
-            .insert(persisted.header.number, Arc::new(persisted));
+        let last = live.open(newest)?;
+        let tail = replay_last(&last, &required, replay)?;
+        live.push(Arc::new(persist_tail(&last, &tail)?));
+        next_number = newest + 1;
         previous_end = tail.end as u32;
     }
     Ok(RecoveredLog {
@@ -164,6 +171,21 @@ fn list(disk: &Arc<dyn Disk>, options: &LogOptions) -> Result<(Vec<u64>, SpareSe
         )?;
     }
     Ok((numbers, spares))
+}
+
+/// Returns the header and the size of each of the segments `numbers`, none of which is the last.
+/// Each takes a random read, so those of a long log are read by several threads.
+fn read_headers(
+    disk: &dyn Disk,
+    numbers: &[u64],
+    required: &RequiredEnd,
+) -> Result<Vec<(SegmentHeader, u64)>, Error> {
+    let threads = numbers.len().div_ceil(MIN_HEADERS_PER_THREAD);
+    let headers = parallel::map("open", threads.min(MAX_HEADER_THREADS), numbers, |number| {
+        let segment = open_segment(disk, *number, false, required)?;
+        Ok(segment.map(|segment| (segment.header, segment.len)))
+    })?;
+    Ok(headers.into_iter().flatten().collect())
 }
 
 /// Opens a segment. If it is the last one and its creation was interrupted or its loss is accepted,

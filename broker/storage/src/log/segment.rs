@@ -4,9 +4,10 @@
 use super::Error;
 use super::format::SegmentHeader;
 use crate::disk::{Disk, DiskFile};
-use parking_lot::{Mutex, RwLock, RwLockReadGuard, RwLockWriteGuard};
+use parking_lot::{Mutex, RwLock};
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::ErrorKind;
+use std::ops::RangeInclusive;
 use std::sync::{Arc, OnceLock};
 
 pub(super) fn name(number: u64) -> String {
@@ -79,30 +80,131 @@ impl Segment {
 }
 
 /// The segments that hold records, by number. The writer adds and removes them, and readers look
-/// them up.
+/// them up. A long log has thousands, so the files of old ones are opened only for each read.
 #[derive(Clone, Default)]
-pub(super) struct LiveSegments(Arc<RwLock<BTreeMap<u64, Arc<Segment>>>>);
+pub(super) struct LiveSegments(Arc<RwLock<BTreeMap<u64, LiveSegment>>>);
+
+struct LiveSegment {
+    header: SegmentHeader,
+    len: u64,
+    /// The total size of the segments that were added before this one, including released ones.
+    bytes_before: u64,
+    access: SegmentAccess,
+}
+
+#[derive(Clone)]
+enum SegmentAccess {
+    Open(Arc<Segment>),
+    Closed(Arc<dyn Disk>),
+}
 
 impl LiveSegments {
-    pub(super) fn read(&self) -> RwLockReadGuard<'_, BTreeMap<u64, Arc<Segment>>> {
-        self.0.read()
+    /// Adds the newest segment, or replaces it.
+    pub(super) fn push(&self, segment: Arc<Segment>) {
+        self.insert(segment.header, segment.len, SegmentAccess::Open(segment));
     }
 
-    pub(super) fn write(&self) -> RwLockWriteGuard<'_, BTreeMap<u64, Arc<Segment>>> {
-        self.0.write()
+    pub(super) fn push_closed(&self, header: SegmentHeader, len: u64, disk: Arc<dyn Disk>) {
+        self.insert(header, len, SegmentAccess::Closed(disk));
     }
 
+    fn insert(&self, header: SegmentHeader, len: u64, access: SegmentAccess) {
+        let mut segments = self.0.write();
+        let previous = segments.range(..header.number).next_back();
+        let bytes_before = previous.map_or(0, |(_, previous)| previous.bytes_before + previous.len);
+        let segment = LiveSegment {
+            header,
+            len,
+            bytes_before,
+            access,
+        };
+        segments.insert(header.number, segment);
+    }
+
+    /// Removes a segment, and returns its size.
+    pub(super) fn remove(&self, number: u64) -> Option<u64> {
+        self.0.write().remove(&number).map(|segment| segment.len)
+    }
+
+    /// Closes the files of the segments below `number`.
+    pub(super) fn close_below(&self, number: u64, disk: &Arc<dyn Disk>) {
+        let mut segments = self.0.write();
+        for (_, segment) in segments.range_mut(..number).rev() {
+            if let SegmentAccess::Closed(_) = segment.access {
+                break;
+            }
+            segment.access = SegmentAccess::Closed(disk.clone());
+        }
+    }
+
+    /// Returns the numbers of the oldest and the newest segment.
+    pub(super) fn numbers(&self) -> Option<RangeInclusive<u64>> {
+        let segments = self.0.read();
+        Some(*segments.first_key_value()?.0..=*segments.last_key_value()?.0)
+    }
+
+    pub(super) fn len_of(&self, number: u64) -> Option<u64> {
+        self.0.read().get(&number).map(|segment| segment.len)
+    }
+
+    /// Returns where the valid blocks of a segment end, which the next segment's header says.
+    pub(super) fn valid_end(&self, number: u64) -> Option<u32> {
+        let segments = self.0.read();
+        let next = segments.get(&(number + 1))?;
+        Some(next.header.previous_end)
+    }
+
+    /// Returns a segment whose file is open. Never waits for the disk.
     pub(super) fn get(&self, number: u64) -> Option<Arc<Segment>> {
-        self.read().get(&number).cloned()
+        match &self.0.read().get(&number)?.access {
+            SegmentAccess::Open(segment) => Some(segment.clone()),
+            SegmentAccess::Closed(_) => None,
+        }
+    }
+
+    /// Returns a segment, and opens its file if necessary.
+    pub(super) fn open(&self, number: u64) -> Result<Arc<Segment>, Error> {
+        let released = Error::SegmentReleased { segment: number };
+        let (header, len, access) = match self.0.read().get(&number) {
+            Some(segment) => (segment.header, segment.len, segment.access.clone()),
+            None => return Err(released),
+        };
+        let disk = match access {
+            SegmentAccess::Open(segment) => return Ok(segment),
+            SegmentAccess::Closed(disk) => disk,
+        };
+
+        let name = name(number);
+        match disk.open(&name) {
+            Ok(file) => Ok(Arc::new(Segment::new(name, header, len, file))),
+            Err(_) if self.len_of(number).is_none() => Err(released),
+            Err(error) if error.kind() == ErrorKind::NotFound => {
+                Err(Error::corrupt(&name, 0, "the segment is missing"))
+            }
+            Err(error) => Err(Error::io("open", &name, &error)),
+        }
+    }
+
+    /// Returns the newest open segment from `first` on in which a read has found corruption, and
+    /// the error.
+    pub(super) fn newest_corrupt(&self, first: u64) -> Option<(u64, Error)> {
+        let segments = self.0.read();
+        let mut newest_first = segments.range(first..).rev();
+        newest_first.find_map(|(number, segment)| match &segment.access {
+            SegmentAccess::Open(open) => Some((*number, open.corruption.get()?.clone())),
+            SegmentAccess::Closed(_) => None,
+        })
     }
 
     /// Returns the total size of the segment files whose number is at least `first`.
     pub(super) fn bytes_from(&self, first: u64) -> u64 {
-        let segments = self.read();
-        segments
-            .range(first..)
-            .map(|(_, segment)| segment.len)
-            .sum()
+        let segments = self.0.read();
+        match (segments.range(first..).next(), segments.last_key_value()) {
+            (Some((_, first)), Some((_, last))) => {
+                last.bytes_before + last.len - first.bytes_before
+            }
+            _ => 0,
+        }
     }
 }
 
@@ -177,18 +279,27 @@ impl SpareSegments {
             .map_err(|error| Error::io("open", name, &error))
     }
 
-    /// Turns a released segment into a spare. Removes it instead if there are already `keep` spares
-    /// or its size is wrong.
-    pub(super) fn recycle(&mut self, segment: &Segment, keep: usize) -> Result<(), Error> {
-        if segment.len != self.segment_bytes || self.count() >= keep {
-            return remove(&*self.disk, &segment.name);
+    /// Turns a released segment into a spare. Removes it instead if there are already `keep` spares,
+    /// or if it is not preallocated in full. Its space is then freed when the returned file is closed.
+    pub(super) fn recycle(
+        &mut self,
+        name: &str,
+        len: u64,
+        keep: usize,
+    ) -> Result<Option<Arc<dyn DiskFile>>, Error> {
+        let file = self.disk.open(name).ok();
+        let is_whole =
+            len == self.segment_bytes && file.as_ref().is_some_and(|file| !file.has_holes());
+        if !is_whole || self.count() >= keep {
+            return remove(&*self.disk, name).map(|()| file);
         }
+
         let number = self.unused_number();
         self.disk
-            .rename(&segment.name, &spare_name(number))
-            .map_err(|error| Error::io("rename", &segment.name, &error))?;
+            .rename(name, &spare_name(number))
+            .map_err(|error| Error::io("rename", name, &error))?;
         self.numbers.insert(number);
-        Ok(())
+        Ok(None)
     }
 
     /// Removes one spare if there are more than `keep`. Its space is freed when the returned file

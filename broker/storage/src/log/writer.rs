@@ -8,7 +8,7 @@ use super::segment::{self, LiveSegments, Segment, SpareSegments};
 use super::{Error, LogOptions, LogReader, Position, Record, RecordLocation, RecordRef};
 use crate::disk::{Disk, DiskFile};
 use std::fmt::Display;
-use std::ops::Range;
+use std::ops::{Range, RangeInclusive};
 use std::sync::Arc;
 use tracing::warn;
 
@@ -18,10 +18,11 @@ const MAX_REUSED_BUFFER_BYTES: usize = 4 << 20;
 
 /// Writes are padded to a page boundary, on which segments also end. Otherwise, for a recycled file
 /// that is no longer cached, the kernel would first read the rest of the page from disk.
-const PAGE_BYTES: u64 = 4096;
+pub(crate) const PAGE_BYTES: u64 = 4096;
 
 /// The writer of a log directory's shared log.
 pub struct SharedLog {
+    disk: Arc<dyn Disk>,
     options: LogOptions,
     salt_seed: u64,
     live: LiveSegments,
@@ -74,7 +75,7 @@ impl PendingSync {
 /// Keeps the file of a released segment open. Closing the last handle to a removed file frees its
 /// space, which takes tens of milliseconds, so drop this outside the log's lock.
 pub struct ReleasedSegment {
-    _file: Arc<dyn DiskFile>,
+    _file: Option<Arc<dyn DiskFile>>,
 }
 
 /// A block to write: its records, their total length, and whether it starts a new segment.
@@ -131,6 +132,7 @@ impl SharedLog {
             offset: previous_end,
         };
         let mut log = SharedLog {
+            disk: disk.clone(),
             recovered_end,
             options,
             salt_seed,
@@ -253,8 +255,13 @@ impl SharedLog {
     }
 
     pub fn oldest_segment(&self) -> u64 {
-        let oldest = self.live.read().keys().next().copied();
-        oldest.unwrap_or(self.next_number)
+        let numbers = self.live.numbers();
+        numbers.map_or(self.next_number, |numbers| *numbers.start())
+    }
+
+    /// Closes the files of the segments below `segment`. A read then has to open its file first.
+    pub fn close_below(&self, segment: u64) {
+        self.live.close_below(segment, &self.disk);
     }
 
     /// Returns the number of the segment that receives the next record, if that record fits.
@@ -339,29 +346,22 @@ impl SharedLog {
     }
 
     fn release(&mut self, segment: u64) -> Result<Option<ReleasedSegment>, Error> {
-        let oldest = {
-            let live = self.live.read();
-            let newest = live.keys().next_back().copied().unwrap_or(0);
-            let below = segment.min(newest);
-            live.values()
-                .next()
-                .filter(|s| s.header.number < below)
-                .cloned()
-        };
-        let Some(oldest) = oldest else {
+        let Some((oldest, newest)) = self.live.numbers().map(RangeInclusive::into_inner) else {
             return Ok(None);
         };
+        if oldest >= segment.min(newest) {
+            return Ok(None);
+        }
+
         // Hide the segment from readers first, because a spare file can become another segment.
-        self.live.write().remove(&oldest.header.number);
-        let keep = if self.is_being_erased(oldest.header.number) {
+        let len = self.live.remove(oldest).unwrap_or(0);
+        let keep = if self.is_being_erased(oldest) {
             0
         } else {
             self.spares_to_keep()
         };
-        self.spares.recycle(&oldest, keep)?;
-        Ok(Some(ReleasedSegment {
-            _file: oldest.file.clone(),
-        }))
+        let file = self.spares.recycle(&segment::name(oldest), len, keep)?;
+        Ok(Some(ReleasedSegment { _file: file }))
     }
 
     /// Removes one spare if there are more than the options and the free space allow.
@@ -370,7 +370,8 @@ impl SharedLog {
             return Ok(None);
         }
         let removed = self.spares.remove_excess(self.spares_to_keep());
-        self.poison_on_failure(removed.map(|file| file.map(|file| ReleasedSegment { _file: file })))
+        let file = self.poison_on_failure(removed)?;
+        Ok(file.map(|file| ReleasedSegment { _file: Some(file) }))
     }
 
     fn spares_to_keep(&self) -> usize {
@@ -507,7 +508,7 @@ impl SharedLog {
         let len = self.options.segment_bytes;
         let segment = Arc::new(Segment::new(name, header, len, file));
         segment.sync()?;
-        self.live.write().insert(number, Arc::clone(&segment));
+        self.live.push(Arc::clone(&segment));
         self.active = Some(ActiveSegment {
             segment,
             synced: SEGMENT_HEADER_LEN,

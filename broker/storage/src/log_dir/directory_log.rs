@@ -4,6 +4,9 @@
 //! The *replay start* divides the log. Raft logs need the segments from there on, which make up the
 //! *replayed log*. The earlier, *indexed* segments are kept only for indexed runs. Without such
 //! runs, the replay start is the oldest segment.
+//!
+//! The log has a *backlog* while it is above its limit, or further ahead of a sealing round than
+//! that allows. A backlog slows the busiest producers down, and a large one stalls all writes.
 
 use super::positions::PeerPositions;
 use super::{GroupStorage, LogDirOptions};
@@ -19,6 +22,9 @@ use std::sync::{Arc, OnceLock};
 /// An upper bound on the combined size of the segment, block, record and entry headers.
 const ENTRY_OVERHEAD_BYTES: usize = 8 << 10;
 
+/// Writes stall once the backlog is the distance between budget and limit, divided by this.
+const MAX_BACKLOG_DIVISOR: u64 = 4;
+
 /// The shared log of one directory, with the accounting of its size.
 pub struct DirectoryLog {
     log: Mutex<SharedLog>,
@@ -33,6 +39,12 @@ pub struct DirectoryLog {
     /// Set once the whole log has fit a fixed limit. It may be far larger after a restart with a
     /// lower limit, and writes must not stall until the excess has been copied out.
     has_fit_limit: AtomicBool,
+    /// The bytes by which the load has raised the replayed log's budget.
+    replay_growth_bytes: AtomicU64,
+    /// The value of `written_bytes` that the current sealing round allows, or `u64::MAX`.
+    write_allowance: AtomicU64,
+    /// The result of the last [`DirectoryLog::check_limit`].
+    bytes_over_limit: AtomicU64,
     /// Readable while a write holds the log's lock, which may be for long.
     last_synced_block_end: Mutex<Option<Position>>,
     pub(super) peer_positions: PeerPositions,
@@ -40,7 +52,7 @@ pub struct DirectoryLog {
     counters: Arc<Counters>,
 }
 
-/// The size above which the replayed log is sealed, and the size above which writes stall.
+/// The size above which the replayed log is sealed, and the size above which it has a backlog.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct LogBounds {
     pub budget_bytes: u64,
@@ -56,7 +68,14 @@ impl DirectoryLog {
         options: &LogDirOptions,
         counters: Arc<Counters>,
     ) -> Self {
+        // The load before a restart may have made the log larger than its budget is at first.
+        let replayed_bytes = log.reader().bytes_from(stored_replay_start);
+        let excess_bytes = replayed_bytes.saturating_sub(options.log_limit_bytes);
+
         DirectoryLog {
+            replay_growth_bytes: excess_bytes.min(options.max_replay_growth_bytes).into(),
+            write_allowance: u64::MAX.into(),
+            bytes_over_limit: 0.into(),
             has_fit_limit: (log.bytes_in_use() <= options.log_limit_bytes).into(),
             log: Mutex::new(log),
             reader,
@@ -187,7 +206,9 @@ impl DirectoryLog {
     pub(super) fn set_replay_start(&self, segment: u64) {
         self.stored_replay_start
             .fetch_max(segment, Ordering::Relaxed);
+        self.lock().close_below(segment);
         self.forget_relocated();
+        self.check_limit();
     }
 
     fn forget_relocated(&self) {
@@ -217,14 +238,30 @@ impl DirectoryLog {
                 limit_bytes: limit,
             };
         }
-        let lower_limit = replayed + limit.saturating_sub(budget).min(replayed / 2);
+
+        let growth = self.replay_growth_bytes();
+        let headroom = limit.saturating_sub(budget).min(replayed / 2) + growth / 2;
+        let lower_limit = replayed + growth + headroom;
         let is_lowered =
             self.is_limit_lowered.load(Ordering::Relaxed) || self.budgeted_bytes() <= lower_limit;
         self.is_limit_lowered.store(is_lowered, Ordering::Relaxed);
         LogBounds {
-            budget_bytes: replayed,
-            limit_bytes: if is_lowered { lower_limit } else { limit },
+            budget_bytes: replayed + growth,
+            limit_bytes: if is_lowered {
+                lower_limit
+            } else {
+                limit.max(lower_limit)
+            },
         }
+    }
+
+    pub fn replay_growth_bytes(&self) -> u64 {
+        self.replay_growth_bytes.load(Ordering::Relaxed)
+    }
+
+    /// Raises the replayed log's budget above its minimum by `bytes`, and its limit accordingly.
+    pub fn set_replay_growth_bytes(&self, bytes: u64) {
+        self.replay_growth_bytes.store(bytes, Ordering::Relaxed);
     }
 
     /// Returns the size of the replayed log without relocated entries. The bounds apply to this.
@@ -247,20 +284,47 @@ impl DirectoryLog {
         self.budgeted_bytes() > self.bounds().budget_bytes
     }
 
-    /// Returns true if the replayed log exceeds its limit, or the whole log a fixed limit. A budget
-    /// that follows the free space has no such limit, because it can shrink suddenly.
-    pub(crate) fn over_limit(&self) -> bool {
+    /// Returns how far the replayed log is above its limit, or the whole log above a fixed limit. A
+    /// budget that follows the free space has no such limit, because it can shrink suddenly.
+    pub(crate) fn check_limit(&self) -> u64 {
+        let filled_bytes = self.filled_bytes();
+        let mut excess = filled_bytes.saturating_sub(self.bounds().limit_bytes);
+
         let is_fixed = self.options.max_log_budget_bytes <= self.options.log_budget_bytes;
-        self.budgeted_bytes() > self.bounds().limit_bytes || (is_fixed && self.has_outgrown_limit())
+        if is_fixed {
+            let indexed_bytes = self.bytes().saturating_sub(self.replayed_bytes());
+            let whole_excess =
+                (indexed_bytes + filled_bytes).saturating_sub(self.options.log_limit_bytes);
+            if indexed_bytes == 0 || whole_excess == 0 {
+                self.has_fit_limit.store(true, Ordering::Relaxed);
+            } else if self.has_fit_limit.load(Ordering::Relaxed) {
+                excess = excess.max(whole_excess);
+            }
+        }
+
+        self.bytes_over_limit.store(excess, Ordering::Relaxed);
+        excess
     }
 
-    fn has_outgrown_limit(&self) -> bool {
-        let whole_bytes = || self.bytes().saturating_sub(self.relocated_bytes());
-        if self.has_indexed_segments() && whole_bytes() > self.options.log_limit_bytes {
-            return self.has_fit_limit.load(Ordering::Relaxed);
-        }
-        self.has_fit_limit.store(true, Ordering::Relaxed);
-        false
+    /// Sets the value of [`DirectoryLog::written_bytes`] above which the log has a backlog.
+    pub fn set_write_allowance(&self, written_bytes: Option<u64>) {
+        let allowance = written_bytes.unwrap_or(u64::MAX);
+        self.write_allowance.store(allowance, Ordering::Relaxed);
+    }
+
+    /// Returns the size of the backlog. Takes no lock.
+    pub fn backlog_bytes(&self) -> u64 {
+        let allowance = self.write_allowance.load(Ordering::Relaxed);
+        let over_allowance = self.written_bytes().saturating_sub(allowance);
+        over_allowance.max(self.bytes_over_limit.load(Ordering::Relaxed))
+    }
+
+    /// Returns the backlog above which writes stall.
+    pub fn max_backlog_bytes(&self) -> u64 {
+        let bounds = self.bounds();
+        let headroom = bounds.limit_bytes.saturating_sub(bounds.budget_bytes);
+        let headroom = headroom.min(bounds.budget_bytes / 2);
+        (headroom / MAX_BACKLOG_DIVISOR).max(self.options.log.segment_bytes / 2)
     }
 
     /// Returns true if the log has segments other than the one being written.
@@ -316,7 +380,7 @@ impl DirectoryLog {
         // At startup no replica is running or knows its commit index, so every tail looks stuck.
         // Waiting is harmless until new writes need the space.
         let is_needed =
-            self.written_bytes() >= self.options.log.segment_bytes / 4 || self.over_limit();
+            self.written_bytes() >= self.options.log.segment_bytes / 4 || self.check_limit() > 0;
         let log = self.lock();
         let oldest = self.replay_start();
         let is_needed = is_needed || log.is_being_erased(oldest);
@@ -350,6 +414,7 @@ impl DirectoryLog {
         // durable. Closing the segment's file is slow, so `released` outlives the log's lock.
         let released = self.lock().release_next(needed)?;
         self.forget_relocated();
+        self.check_limit();
         Ok(released.is_some())
     }
 }

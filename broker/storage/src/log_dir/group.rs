@@ -158,12 +158,7 @@ impl GroupStorage {
     /// [`GroupStorage::oldest_needed`], because entries move from the raft log to the runs.
     pub(crate) fn oldest_indexed_segment(&self) -> Option<u64> {
         let sealed = self.sealed.lock();
-        let oldest = sealed
-            .runs
-            .indexed()
-            .filter_map(SealedRun::index_location)
-            .map(|index| index.first_segment)
-            .min();
+        let oldest = sealed.runs.oldest_indexed_segment();
         // `SalvageFiles` keeps the segments of a quarantined group.
         oldest.filter(|_| !sealed.row.is_quarantined())
     }

@@ -211,6 +211,12 @@ impl GroupTable {
         Ok(sealed.runs.end_offset())
     }
 
+    /// Returns the size of a group's runs that end above `from`, or 0 if the group does not exist.
+    pub fn sealed_bytes_from(&self, id: RaftGroupId, from: Offset) -> u64 {
+        let runs = self.get(id).map(|group| group.runs()).unwrap_or_default();
+        runs.from(from).iter().map(|run| run.bytes).sum()
+    }
+
     /// Returns the approximate size of a group's unsealed records.
     pub fn tail_bytes(&self, id: RaftGroupId) -> Result<u64, Error> {
         self.tail_bytes_from(id, Offset(0))

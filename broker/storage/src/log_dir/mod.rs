@@ -45,7 +45,7 @@ pub use group_table::GroupTable;
 pub use labels::{GroupRange, ReplicaLabel, ReplicaOrigin};
 pub use latency::DiskLatency;
 pub use positions::SyncedPosition;
-pub use release::NeededSegments;
+pub use release::{LogBudget, NeededSegments};
 pub use relocate::RelocationReport;
 pub use rewrite::GroupRewrite;
 pub(crate) use row_store::RowStore;
@@ -67,6 +67,7 @@ use opening::{check_format, check_indexed_runs, read_replay_start, read_rows, re
 use positions::{Openings, PeerPositions};
 use salvage::SalvageFiles;
 use std::collections::BTreeMap;
+use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, OnceLock};
 
 #[derive(Clone, Debug)]
@@ -74,15 +75,24 @@ pub struct LogDirOptions {
     pub log: LogOptions,
     /// Background sealing and recycling shrink the shared log to this size.
     pub log_budget_bytes: u64,
-    /// Above this log size, the log thread stalls to let sealing catch up.
+    /// Above this log size, producers are slowed down to let sealing catch up.
     pub log_limit_bytes: u64,
     /// If this exceeds `log_budget_bytes`, the budget follows the free space, up to this size.
     pub max_log_budget_bytes: u64,
+    /// The most of such a budget that may be taken by anything but the records of indexed runs.
+    pub max_dead_bytes: u64,
+    /// Records are copied instead of indexed while there are this many indexed runs.
+    pub max_indexed_runs: usize,
     /// A budget of at least twice this size applies to the whole log, and this size to the part
     /// that is indexed in memory and replayed at startup.
     pub max_replayed_bytes: u64,
+    /// Under load, that part may grow by this much, as long as it has at most this many entries.
+    pub max_replay_growth_bytes: u64,
+    pub max_replayed_entries: u64,
     /// The number of threads that copy records into runs. It is at least 1.
     pub seal_threads: usize,
+    /// The number of files that are synced at a time, and written if their appends are small.
+    pub seal_files: usize,
     /// The size of the cache of the newest persisted entries.
     pub cache_bytes: usize,
     /// The size at which the runs of a small or compacted partition are closed. It is also the most
@@ -100,8 +110,13 @@ impl Default for LogDirOptions {
             log_budget_bytes: 1 << 30,
             log_limit_bytes: 3 << 29,
             max_log_budget_bytes: 0,
+            max_dead_bytes: 64 << 30,
+            max_indexed_runs: usize::MAX,
             max_replayed_bytes: 1 << 30,
+            max_replay_growth_bytes: 0,
+            max_replayed_entries: u64::MAX,
             seal_threads: 1,
+            seal_files: 1,
             cache_bytes: 32 << 20,
             base_run_bytes: 32 << 20,
             min_free_bytes: 512 << 20,
@@ -114,9 +129,8 @@ impl LogDirOptions {
     pub fn set_log_bounds(&mut self, budget_bytes: u64, limit_bytes: u64) {
         self.log_budget_bytes = budget_bytes;
         self.log_limit_bytes = limit_bytes;
-        // Also retain the segment that crosses the limit and the next one, because removing a file
-        // delays syncs.
-        self.log.max_retained_bytes = limit_bytes + 2 * self.log.segment_bytes;
+        // Also retain the segments that a backlog adds, because removing a file delays syncs.
+        self.log.max_retained_bytes = limit_bytes + 3 * self.log.segment_bytes;
     }
 }
 
@@ -131,6 +145,8 @@ pub struct LogDir {
     pub erasure: Arc<ErasureSignals>,
     pub scrub: ScrubProgress,
     pub latency: DiskLatency,
+    /// See [`LogDir::count_live_bytes`].
+    live_indexed_bytes: AtomicU64,
     openings: Openings,
     cache: TailCache,
     pub(crate) counters: Arc<Counters>,
@@ -177,7 +193,7 @@ impl LogDir {
         let mut groups: BTreeMap<RaftGroupId, Arc<GroupStorage>> = BTreeMap::new();
         for (id, row) in rows {
             let log = GroupLog::from_row(id, &row, reader.clone());
-            let runs = runs.get(&id).cloned().unwrap_or_default();
+            let runs = runs.remove(&id).unwrap_or_default();
             groups.insert(id, Arc::new(GroupStorage::new(log, row, runs)));
         }
 
@@ -244,6 +260,7 @@ impl LogDir {
         for (id, group) in groups.extract_if(.., |id, _| corrupt_groups.contains_key(id)) {
             let entries = rejected.entry(id).or_default();
             entries.splice(..0, group.log.locations());
+            runs.insert(id, group.runs().to_vec());
         }
         for (group, error) in &corrupt_groups {
             tracing::error!(%group, %error, "replica is corrupt and stays offline");
@@ -272,6 +289,7 @@ impl LogDir {
             runs: run_store,
             cache: TailCache::new(options.cache_bytes),
             scrub: ScrubProgress::default(),
+            live_indexed_bytes: AtomicU64::new(0),
             space,
             erasure,
             counters,
@@ -279,6 +297,7 @@ impl LogDir {
         };
 
         log_dir.store_opening();
+        log_dir.count_live_bytes(0);
         for (id, entries) in rejected {
             log_dir.salvage.write_once(id, &entries);
         }

@@ -3,12 +3,35 @@
 
 use super::LogDir;
 use crate::error::Error;
-use crate::keys;
 use crate::rows::encode_number;
+use crate::{indexed, keys};
+use std::sync::atomic::Ordering;
 
-/// A budget that follows the volume is the log and the free space together, divided by this. The
-/// log then never exceeds a third of the space that it leaves to other brokers and to sealed runs.
-const AVAILABLE_SPACE_DIVISOR: u64 = 4;
+/// A budget that follows the volume is at most the log and the free space together, divided by
+/// this. There is then always room to copy all indexed runs out.
+const AVAILABLE_SPACE_DIVISOR: u64 = 2;
+
+/// The same for the log's dead bytes, which unlike its records would take no space otherwise.
+const DEAD_SPACE_DIVISOR: u64 = 4;
+
+/// While the log has indexed segments, expired runs are dropped at least this often in the time
+/// that it takes to write [`LogBudget::max_dead_bytes`].
+const EXPIRY_STEPS: u64 = 8;
+
+/// The limits of the whole log at one moment. Its *dead* bytes are all but the records that wait
+/// in indexed runs for their expiry.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct LogBudget {
+    pub max_bytes: u64,
+    pub max_dead_bytes: u64,
+}
+
+impl LogBudget {
+    /// Returns how much may be written before retention and uploads should run again.
+    pub fn expiry_step_bytes(&self) -> u64 {
+        self.max_dead_bytes / EXPIRY_STEPS
+    }
+}
 
 /// The segment numbers below which no group needs the log, now or later.
 #[derive(Clone, Copy, Debug)]
@@ -19,18 +42,39 @@ pub struct NeededSegments {
 }
 
 impl LogDir {
-    /// Returns the size to which the whole log, including its indexed segments, may grow now.
-    pub fn log_budget_bytes(&self) -> u64 {
+    pub fn log_budget(&self) -> LogBudget {
         let min = self.options.log_budget_bytes;
         let max = self.options.max_log_budget_bytes;
         if max <= min {
-            return min;
+            return LogBudget {
+                max_bytes: min,
+                max_dead_bytes: min,
+            };
         }
-        let available = self
-            .log
-            .bytes()
-            .saturating_add(self.space.free_bytes().unwrap_or(0));
-        (available / AVAILABLE_SPACE_DIVISOR).clamp(min, max)
+
+        let free_bytes = self.space.free_bytes().unwrap_or(0);
+        let available = self.log.bytes().saturating_add(free_bytes);
+        let dead_bytes = self.options.max_dead_bytes;
+        LogBudget {
+            max_bytes: (available / AVAILABLE_SPACE_DIVISOR).clamp(min, max),
+            max_dead_bytes: (available / DEAD_SPACE_DIVISOR)
+                .min(dead_bytes)
+                .clamp(min, max),
+        }
+    }
+
+    /// Returns the size to which the whole log, including its indexed segments, may grow now.
+    pub fn log_budget_bytes(&self) -> u64 {
+        let budget = self.log_budget();
+        let live_bytes = self.live_indexed_bytes.load(Ordering::Relaxed);
+        budget.max_bytes.min(live_bytes + budget.max_dead_bytes)
+    }
+
+    /// Updates the size of the indexed runs in the budget. `overdue_bytes` of them should have
+    /// left the disk by now, and count as dead. Looks at every group.
+    pub fn count_live_bytes(&self, overdue_bytes: u64) {
+        let live_bytes = indexed::totals(self).bytes.saturating_sub(overdue_bytes);
+        self.live_indexed_bytes.store(live_bytes, Ordering::Relaxed);
     }
 
     /// Looks at every group, so it does not block appends meanwhile.
@@ -72,10 +116,13 @@ impl LogDir {
     }
 
     fn update_retained_bytes(&self) {
-        let mut bytes = self.options.log.max_retained_bytes;
-        // Indexed segments expire many at a time, and syncing a recycled file is faster.
+        let mut bytes = self.options.log.max_retained_bytes + 2 * self.log.replay_growth_bytes();
+
+        // Indexed segments expire many at a time, and syncing a recycled file is faster. More
+        // spares than one step needs would only make the disk look fuller.
         if self.log.has_indexed_segments() {
-            bytes = bytes.max(self.log_budget_bytes());
+            let with_spares = self.log.bytes() + self.log_budget().expiry_step_bytes();
+            bytes = bytes.max(with_spares.min(self.log_budget_bytes()));
         }
         self.log.lock().set_max_retained_bytes(bytes);
     }

@@ -1,5 +1,6 @@
 //! The list of a group's runs in memory.
 
+use crate::indexed::IndexedTotals;
 use crate::rows::SealedRun;
 use millrace_common::ids::Offset;
 use std::ops::Deref;
@@ -11,7 +12,8 @@ use std::sync::Arc;
 pub(crate) struct RunList {
     runs: Arc<Vec<SealedRun>>,
     bytes: u64,
-    indexed_count: usize,
+    indexed: IndexedTotals,
+    oldest_indexed_segment: Option<u64>,
     open_count: usize,
 }
 
@@ -25,7 +27,10 @@ impl Deref for RunList {
 
 impl RunList {
     pub fn new(runs: Vec<SealedRun>) -> RunList {
-        let mut list = RunList::default();
+        let mut list = RunList {
+            runs: Arc::new(Vec::with_capacity(runs.len())),
+            ..RunList::default()
+        };
         runs.into_iter().for_each(|run| list.insert(run));
         list
     }
@@ -59,7 +64,16 @@ impl RunList {
     pub fn indexed(&self) -> impl Iterator<Item = &SealedRun> {
         self.iter()
             .filter(|run| run.index_location().is_some())
-            .take(self.indexed_count)
+            .take(self.indexed.runs)
+    }
+
+    pub fn indexed_totals(&self) -> IndexedTotals {
+        self.indexed
+    }
+
+    /// Returns the oldest segment of the shared log that the indexed runs need.
+    pub fn oldest_indexed_segment(&self) -> Option<u64> {
+        self.oldest_indexed_segment
     }
 
     /// Returns the open runs, newest first. There is usually one, at the end of the list.
@@ -80,7 +94,12 @@ impl RunList {
         self.remove(&run);
         self.bytes += run.bytes;
         self.open_count += usize::from(run.is_open());
-        self.indexed_count += usize::from(run.index_location().is_some());
+        if let Some(index) = run.index_location() {
+            self.indexed.runs += 1;
+            self.indexed.bytes += run.bytes;
+            let oldest = self.oldest_indexed_segment.get_or_insert(u64::MAX);
+            *oldest = index.first_segment.min(*oldest);
+        }
 
         let at = self.partition_point(|other| other.base_offset < run.base_offset);
         let runs = Arc::make_mut(&mut self.runs);
@@ -90,11 +109,19 @@ impl RunList {
     }
 
     pub fn remove(&mut self, run: &SealedRun) {
-        if let Some(at) = self.position_of(run) {
-            let removed = Arc::make_mut(&mut self.runs).remove(at);
-            self.bytes -= removed.bytes;
-            self.open_count -= usize::from(removed.is_open());
-            self.indexed_count -= usize::from(removed.index_location().is_some());
+        let Some(at) = self.position_of(run) else {
+            return;
+        };
+        let removed = Arc::make_mut(&mut self.runs).remove(at);
+        self.bytes -= removed.bytes;
+        self.open_count -= usize::from(removed.is_open());
+
+        if removed.index_location().is_some() {
+            self.indexed.runs -= 1;
+            self.indexed.bytes -= removed.bytes;
+            // Relocation can put a run's entries after those of later runs.
+            let indexes = self.indexed().filter_map(SealedRun::index_location);
+            self.oldest_indexed_segment = indexes.map(|index| index.first_segment).min();
         }
     }
 

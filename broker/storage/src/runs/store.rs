@@ -83,7 +83,7 @@ impl RunStore {
                     self.classify(id, offsets, error.cause.into())
                 })
             }
-            Placement::Indexed(_) => indexed::scan(self, group, run, from, visit),
+            Placement::Indexed(_) => indexed::scan(self, group, run, from, readahead_bytes, visit),
             Placement::Empty => Ok(()),
         }
     }

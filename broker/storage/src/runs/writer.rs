@@ -5,6 +5,7 @@ use crate::column_families::RunAppender;
 use crate::error::Error;
 use crate::keys::{RunId, RunNumber};
 use crate::log_dir::{GroupStorage, LogDir};
+use crate::parallel;
 use crate::rows::{Placement, SealedRun};
 use crate::run_file::{RunFile, RunFileBuilder};
 use millrace_common::ids::Offset;
@@ -51,7 +52,8 @@ impl<'a> FileBatch<'a> {
 
     fn sync_contents(&self) -> Result<(), Error> {
         let files = std::mem::take(&mut *self.unsynced.lock());
-        if let Err(error) = files.into_iter().try_for_each(|mut file| file.sync()) {
+        let threads = self.log_dir.options.seal_files;
+        if let Err(error) = parallel::map("seal", threads, files, |mut file| file.sync()) {
             self.sync_error.lock().get_or_insert(error.into());
         }
         self.sync_error.lock().clone().map_or(Ok(()), Err)

@@ -3,13 +3,17 @@
 
 use crate::error::Error;
 use crate::group_log::EntryRef;
-use crate::log_dir::{GroupStorage, LogDir};
+use crate::log_dir::{GroupStorage, LogDir, LogDirOptions};
+use crate::parallel;
 use crate::rows::SealedRun;
 use crate::runs::{FileBatch, RunEnd, RunWriter};
 use millrace_common::ids::Offset;
 use parking_lot::Mutex;
 use std::ops::Range;
 use std::sync::Arc;
+
+/// A long append is written to its file in steps of this size.
+const FULL_WRITE_BYTES: u64 = 1 << 20;
 
 /// Receives a byte count before those bytes are written, and may block.
 pub type Throttle<'a> = &'a mut (dyn FnMut(u64) + Send);
@@ -38,43 +42,28 @@ pub(crate) fn copy_to_runs(
     selections: &[SelectedEntries],
     throttle: Throttle<'_>,
 ) -> Result<Vec<CopyResult>, Error> {
-    let mut results = vec![Ok(Vec::new()); selections.len()];
-    let queue = Mutex::new(selections.iter().zip(&mut results));
     let throttle = Mutex::new(throttle);
-    let take_next = || queue.lock().next();
-
-    let copy_queued = || {
-        while let Some((selected, result)) = take_next() {
-            *result = copy_entries(files, selected, &mut |bytes| throttle.lock()(bytes));
-            if let Err(error) = result
-                && !error.is_bad_data()
-            {
-                // The other threads take no further groups.
-                queue.lock().by_ref().for_each(drop);
-                return Err(error.clone());
-            }
+    let threads = thread_count(&log_dir.options, selections);
+    let results = parallel::map("seal", threads, selections, |selected| {
+        match copy_entries(files, selected, &mut |bytes| throttle.lock()(bytes)) {
+            Err(error) if !error.is_bad_data() => Err(error),
+            result => Ok(result),
         }
-        Ok(())
-    };
-
-    std::thread::scope(|scope| {
-        // If a thread cannot be started, the others do its work.
-        let spawn = |_| {
-            let builder = std::thread::Builder::new().name("seal".to_owned());
-            builder.spawn_scoped(scope, copy_queued).ok()
-        };
-        let threads = log_dir.options.seal_threads.min(selections.len());
-        let helpers = Vec::from_iter((1..threads).filter_map(spawn));
-
-        let own = copy_queued();
-        helpers
-            .into_iter()
-            .map(|helper| helper.join().expect("sealing does not panic"))
-            .fold(own, Result::and)
     })?;
 
     files.sync()?;
     Ok(results)
+}
+
+/// Returns how many files are written at a time. A small append mostly waits for the disk's
+/// latency, so it takes more of them to keep the disk busy. More large ones would only lengthen
+/// the disk's queue, in which the log's writes wait too.
+fn thread_count(options: &LogDirOptions, selections: &[SelectedEntries]) -> usize {
+    let bytes: u64 = selections.iter().map(SelectedEntries::bytes).sum();
+    let appends_per_write = FULL_WRITE_BYTES * selections.len() as u64 / bytes.max(1);
+
+    let wanted = options.seal_threads * appends_per_write as usize;
+    wanted.min(options.seal_files).max(options.seal_threads)
 }
 
 /// Writes each entry as soon as it is verified, while it is still in the CPU cache.

@@ -297,6 +297,93 @@ fn default_budget_follows_the_free_space() {
 }
 
 #[test]
+fn only_live_indexed_records_raise_the_budget_and_at_most_to_half_of_the_space() {
+    let harness = indexed_directory(LogDirOptions {
+        max_log_budget_bytes: 1 << 20,
+        max_dead_bytes: 64 << 10,
+        ..options()
+    });
+    let live_bytes = indexed::totals(&harness.log_dir).bytes;
+    let harness = harness.crash(1).expect("reopen");
+    let log_dir = &harness.log_dir;
+    harness.set_free_bytes(1 << 20);
+    assert_eq!(log_dir.log_budget_bytes(), (64 << 10) + live_bytes);
+
+    harness.set_free_bytes(32 << 10);
+    assert_eq!(
+        log_dir.log_budget_bytes(),
+        (16 << 10) + log_dir.log.bytes() / 2
+    );
+
+    harness.set_free_bytes(1 << 20);
+    log_dir.count_live_bytes(live_bytes);
+    assert_eq!(log_dir.log_budget_bytes(), 64 << 10);
+}
+
+#[test]
+fn runs_beyond_either_limit_of_retention_are_overdue() {
+    let harness = indexed_directory(options());
+    let group = harness.log_dir.groups.get(group(1)).expect("the group");
+    let runs = harness.runs(1);
+    let overdue = |from, max_age_ms, max_bytes| {
+        let retention = retention::Retention {
+            max_age_ms,
+            max_bytes,
+            ..Default::default()
+        };
+        // A record's timestamp is its offset.
+        indexed::overdue_bytes(&group, from, retention, runs[1].base_offset.0 + 10)
+    };
+
+    assert_eq!(overdue(Offset(0), None, None), 0);
+    assert_eq!(overdue(Offset(0), Some(10), None), runs[0].bytes);
+    assert_eq!(overdue(runs[1].base_offset, Some(10), None), 0);
+    let later_bytes = runs[1..].iter().map(|run| run.bytes).sum();
+    assert_eq!(overdue(Offset(0), None, Some(later_bytes)), runs[0].bytes);
+}
+
+#[test]
+fn holes_free_only_the_pages_that_no_run_needs() {
+    let harness = indexed_directory(options());
+    let punch = || indexed::punch_holes(&harness.log_dir, 0..100).expect("punch");
+    let unused_bytes = punch();
+    check_all(&harness);
+
+    for _ in 0..3 {
+        harness.append(1, 2, 5000).expect("append");
+    }
+    harness.append(2, 2, 100).expect("append");
+    harness.index(&[1, 2]).expect("index");
+    harness.log_dir.delete(group(1)).expect("delete");
+    assert!(punch() >= unused_bytes + (16 << 10));
+
+    let harness = harness.crash(1).expect("reopen");
+    harness.check_contiguous(2, Offset(0), 1);
+    harness.copy_out(SealScope::All).expect("copy out");
+    harness.check_contiguous(2, Offset(0), 1 << 20);
+}
+
+#[test]
+fn holes_spare_the_segments_of_an_unreadable_run_index() {
+    let harness = indexed_directory(options());
+    harness
+        .runs(1)
+        .iter()
+        .for_each(|run| corrupt_index(&harness, run));
+    harness.log_dir.delete(group(2)).expect("delete");
+    let freed = indexed::punch_holes(&harness.log_dir, 0..100).expect("punch");
+    assert_eq!(freed, 0);
+}
+
+#[test]
+fn segment_that_disappears_while_it_is_closed_is_damage() {
+    let harness = indexed_directory(options());
+    harness.disk.remove(OLDEST_SEGMENT).expect("remove");
+    let read = harness.read(1, Offset(0), Offset(2), 1);
+    assert!(matches!(read, Err(crate::Error::Damaged(_))), "{read:?}");
+}
+
+#[test]
 fn fixed_limit_applies_to_the_whole_log() {
     let over_limit = |max_log_budget_bytes| {
         let options = LogDirOptions {
@@ -305,9 +392,9 @@ fn fixed_limit_applies_to_the_whole_log() {
             ..options()
         };
         let harness = indexed_directory(options);
-        let before_restart = harness.log_dir.log.over_limit();
+        let before_restart = harness.log_dir.log.check_limit() > 0;
         let harness = harness.crash(1).expect("reopen");
-        (before_restart, harness.log_dir.log.over_limit())
+        (before_restart, harness.log_dir.log.check_limit() > 0)
     };
     // After a restart, the excess may be due to a lowered limit.
     assert_eq!(over_limit(0), (true, false));

@@ -23,15 +23,17 @@ fn the_log_grows_no_faster_than_the_sealer_allows() {
         assert_eq!(wait.recv(), Ok((token, true)));
     };
     let stalls = || harness.log_dir.stats().stall_times.count();
-    log.set_write_allowance(Some(2_500));
-    (1..4).for_each(&mut write);
+    let directory_log = &harness.log_dir.log;
+    directory_log.set_write_allowance(Some(500));
+    assert_eq!(directory_log.max_backlog_bytes(), 8 << 10);
+    (1..9).for_each(&mut write);
     assert_eq!(stalls(), 0);
     // This write stalls for the maximum time and then proceeds.
-    write(4);
+    write(9);
     assert_eq!(stalls(), 1);
     assert!(harness.log_dir.stats().stall_times.sum_us >= 200_000);
-    log.set_write_allowance(None);
-    write(5);
+    directory_log.set_write_allowance(None);
+    write(10);
     assert_eq!(stalls(), 1);
 }
 

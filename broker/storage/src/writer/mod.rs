@@ -2,9 +2,9 @@
 //! appends them together, syncs once, and notifies their submitters.
 //!
 //! Commit groups form naturally while the disk is busy. When the disk is idle, the thread lingers
-//! for more writes only if producers are known to send at the same time. When the log exceeds its
-//! limit, the thread stalls to let sealing catch up. That delays every producer of this directory,
-//! and is the backpressure of a disk that cannot keep up.
+//! for more writes only if producers are known to send at the same time. When slowing the
+//! producers down has not limited the log's backlog, the thread stalls to let sealing catch up.
+//! That is a last resort, because it delays every partition of this directory.
 //!
 //! A large commit group takes a long time to write even before it is synced, so a second thread
 //! syncs it while the next one is written. For a small group, the thread handoff would cost more
@@ -21,7 +21,6 @@ use millrace_common::injected;
 use millrace_common::ports::{GroupWrite, LogStore, RaftGroupId};
 use parking_lot::{Condvar, Mutex};
 use std::collections::VecDeque;
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::mpsc::channel;
 use std::sync::{Arc, OnceLock};
 use std::thread::JoinHandle;
@@ -83,8 +82,6 @@ struct Shared {
     /// Wakes the sync thread when a commit group has been written.
     written: Condvar,
     in_flight: Mutex<InFlight>,
-    /// Writes stall while the log's `written_bytes` exceeds this value. `u64::MAX` means no limit.
-    allowance: AtomicU64,
     /// The first write or sync error. Nothing is written after it.
     failure: OnceLock<Error>,
     /// Called once, with the first error.
@@ -142,7 +139,6 @@ impl LogThread {
             changed: Condvar::new(),
             written: Condvar::new(),
             in_flight: Mutex::default(),
-            allowance: AtomicU64::new(u64::MAX),
             failure: OnceLock::new(),
             on_failure: Mutex::new(Some(Box::new(on_failure))),
         });
@@ -212,14 +208,6 @@ impl LogThread {
         drop(queue);
         self.shared.changed.notify_all();
         wait.recv_timeout(timeout).is_ok()
-    }
-
-    /// Sets the value of the log's `written_bytes` above which writes of records stall for
-    /// sealing.
-    /// `None` removes the limit.
-    pub fn set_write_allowance(&self, written_bytes: Option<u64>) {
-        let allowance = written_bytes.unwrap_or(u64::MAX);
-        self.shared.allowance.store(allowance, Ordering::Relaxed);
     }
 }
 
@@ -452,15 +440,17 @@ fn write(shared: &Shared, writes: &[(RaftGroupId, GroupWrite)]) -> Result<(), Er
     }
 }
 
-/// Waits while the log is over its size limit or has written more than sealing allows, for at most
-/// [`MAX_STALL`].
+/// Waits while the log's backlog exceeds its maximum, for at most [`MAX_STALL`].
 fn stall(shared: &Shared, bytes: usize) {
     let log_dir = &shared.log_dir;
-    // Writes without records, such as votes and term changes, are exempt from the allowance.
-    let is_ahead =
-        || bytes > 0 && log_dir.log.written_bytes() > shared.allowance.load(Ordering::Relaxed);
-    let must_wait = || is_ahead() || log_dir.log.over_limit();
-    if !must_wait() {
+    let must_wait = || {
+        log_dir.log.check_limit();
+        let backlog_bytes = log_dir.log.backlog_bytes();
+        backlog_bytes > 0 && backlog_bytes > log_dir.log.max_backlog_bytes()
+    };
+
+    // Writes without records, such as votes and term changes, are exempt.
+    if bytes == 0 || !must_wait() {
         return;
     }
     let started = Instant::now();

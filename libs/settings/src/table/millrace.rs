@@ -7,17 +7,18 @@ use crate::setting::Validator::{Any, AtLeast, Between, BetweenOr};
 settings! {
     "millrace.log.budget.bytes", Long, "-1", BetweenOr(134_217_728, 1_099_511_627_776, -1), High, ReadOnly, Supported,
         "The target size of each log directory's shared log. Above it, the oldest records are \
-         sealed: they move from the shared log into RocksDB. With -1, the budget is a quarter of the \
-         log and the free space together, between 1 and 64 GiB, and records that are not expected to \
-         expire within it are sealed after millrace.log.replay.bytes.";
+         sealed: they move from the shared log into RocksDB. With -1, the budget is up to half of \
+         the log and the free space together, between 1 and 450 GiB, and records that are not \
+         expected to expire within it are sealed after millrace.log.replay.bytes.";
     "millrace.log.limit.bytes", Long, "-1", BetweenOr(134_217_728, 2_199_023_255_552, -1), High, ReadOnly, Supported,
-        "The shared log size at which each write is delayed, by up to 200 ms. Between \
-         millrace.log.budget.bytes and this limit, producers are throttled to the rate of sealing. \
+        "The shared log size from which the busiest producers are slowed down to the rate of \
+         sealing. If the log still grows, by 128 MiB by default, every write is delayed. \
          With -1, it is 512 MiB above the budget, and at least 1.5 GiB. If only the limit is set, the \
          budget is two thirds of it, and at most 1 GiB.";
-    "millrace.log.replay.bytes", Long, "1073741824", Between(134_217_728, 1_073_741_824), Low, ReadOnly, Supported,
+    "millrace.log.replay.bytes", Long, "-1", BetweenOr(134_217_728, 8_589_934_592, -1), Low, ReadOnly, Supported,
         "The target size of the newest part of the shared log, which a restart replays and which \
          takes memory for each batch. Older records are sealed, or stay in the log as indexed runs. \
+         With -1, it holds eight seconds of writes, from 1 to 8 GiB, as far as memory allows. \
          If millrace.log.budget.bytes is less than twice this size, the whole log is replayed.";
     "millrace.min.free.bytes", Long, "536870912", AtLeast(0), High, ReadOnly, Supported,
         "New records are rejected while their disk has less free space than this. Each log \

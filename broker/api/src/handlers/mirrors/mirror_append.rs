@@ -12,7 +12,7 @@ use millrace_partition::mirror::{MirrorAppend, MirrorCommand, SourceLog};
 use millrace_process::clock;
 use millrace_quota::QuotaKind;
 use millrace_raft::RaftError;
-use millrace_replica::MAX_BACKPRESSURE_DELAY;
+use millrace_replica::{Backpressure, MAX_BACKPRESSURE_DELAY};
 use millrace_serving::{ApiError, RAFT_SLOT_TIMEOUT};
 use millrace_wire::batch;
 use millrace_wire::messages::mirror_append_request::MirrorAppendPartition;
@@ -28,6 +28,7 @@ pub async fn handle(
     ctx.charge_bytes(QuotaKind::Produce, ctx.request_bytes);
     let deadline = ctx.deadline(request.timeout_ms);
 
+    wait_for(ctx, &ctx.caller.backpressure).await;
     let mut submissions = Vec::with_capacity(request.partitions.len());
     for partition in &request.partitions {
         submissions.push(submit(ctx, partition).await);
@@ -50,6 +51,13 @@ pub async fn handle(
     Reply::Response(response)
 }
 
+async fn wait_for(ctx: &RequestContext, backpressure: &Backpressure) {
+    if let Some(resume_at) = backpressure.resume_at(std::time::Instant::now) {
+        let latest = ctx.received_at + MAX_BACKPRESSURE_DELAY;
+        sleep_until(Instant::from_std(resume_at).min(latest)).await;
+    }
+}
+
 async fn submit(ctx: &RequestContext, partition: &MirrorAppendPartition) -> Submission {
     // Any append can move the log start, which deletes records.
     ctx.authorize(Operation::Delete, ResourceType::Topic, &partition.topic)?;
@@ -60,14 +68,7 @@ async fn submit(ctx: &RequestContext, partition: &MirrorAppendPartition) -> Subm
     ctx.authorize_cluster(Operation::Create)?;
 
     // Wait as a producer does, for a follower that is catching up and for the raft worker's queue.
-    if let Some(resume_at) = leader
-        .handle
-        .backpressure()
-        .resume_at(std::time::Instant::now)
-    {
-        let latest = ctx.received_at + MAX_BACKPRESSURE_DELAY;
-        sleep_until(Instant::from_std(resume_at).min(latest)).await;
-    }
+    wait_for(ctx, leader.handle.backpressure()).await;
     let slot = ctx
         .broker
         .replica_access
@@ -99,6 +100,9 @@ async fn submit(ctx: &RequestContext, partition: &MirrorAppendPartition) -> Subm
     };
     ctx.count_traffic(&leader.topic, &leader.handle, traffic);
     leader.handle.count_produced(bytes);
+    leader
+        .handle
+        .charge_for_backlog(&ctx.caller.backpressure, bytes);
     leader
         .handle
         .submit_mirror(MirrorCommand::Append(append), voters, move |result| {

@@ -66,7 +66,7 @@ impl Harness {
         std::fs::write(&secret, "no more than a test's secret").expect("write peer secret");
         let settings = (0..BROKERS).map(|n| {
             format!(
-                "node.id={n}\nprocess.roles=broker,controller\ncontroller.listener.names=CONTROLLER\nlisteners=PLAINTEXT://127.0.0.1:{},CONTROLLER://127.0.0.1:{}\ncontroller.quorum.voters={voters}\nmin.insync.replicas=2\nmillrace.peer.secret.files={}\n",
+                "node.id={n}\nprocess.roles=broker,controller\ncontroller.listener.names=CONTROLLER\nlisteners=PLAINTEXT://127.0.0.1:{},CONTROLLER://127.0.0.1:{}\ncontroller.quorum.voters={voters}\nmin.insync.replicas=2\nmillrace.raft.workers=3\nmillrace.peer.secret.files={}\n",
                 client_ports[n],
                 port(BROKERS + n),
                 secret.display()

@@ -52,7 +52,7 @@ impl Brokers {
         let settings = settings.map(|(n, (client, peer))| {
             let quorum = if n < initial_voters { format!("controller.quorum.voters={voters}") } else { format!("controller.quorum.bootstrap.servers=127.0.0.1:{}", peer_ports[0]) };
             format!(
-                "node.id={n}\nprocess.roles=broker,controller\ncontroller.listener.names=CONTROLLER\nlisteners=PLAINTEXT://127.0.0.1:{client},CONTROLLER://127.0.0.1:{peer}\n{quorum}\nmillrace.peer.secret.files={}\n",
+                "node.id={n}\nprocess.roles=broker,controller\ncontroller.listener.names=CONTROLLER\nlisteners=PLAINTEXT://127.0.0.1:{client},CONTROLLER://127.0.0.1:{peer}\n{quorum}\nmillrace.raft.workers=3\nmillrace.peer.secret.files={}\n",
                 secret.display()
             )
         });

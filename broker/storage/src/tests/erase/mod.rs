@@ -37,8 +37,44 @@ fn pass_asks_for_a_rate_that_empties_the_log_within_the_delay() {
     let log_bytes = model.host.harness.log_dir.log.bytes();
     model.run_seconds(DELAY_SECONDS);
     // The pass has the second third of the delay for copying.
-    let bytes_per_second = model.host.requested_rates.borrow()[0];
+    let bytes_per_second = model.host.requested_paces.borrow()[0].bytes_per_second;
     assert!(log_bytes / bytes_per_second <= DELAY_SECONDS / 3);
+}
+
+/// Returns a directory whose pass has just begun, and waits for indexed runs to expire.
+fn waiting_for_indexed_runs() -> ErasureModel {
+    let mut model = ErasureModel::new();
+    (0..20).for_each(|_| model.append(1, 2, 800));
+    model.advance_log_start(1, 1);
+    model.host.harness.index(&[1, 2, 3]).expect("index");
+    model.run_seconds(DELAY_SECONDS / 3 + 3);
+    assert!(model.host.requested_paces.borrow().is_empty());
+    model
+}
+
+#[test]
+fn pass_copies_no_indexed_run_that_expires_in_time() {
+    let mut model = waiting_for_indexed_runs();
+    model.advance_log_start(1, i64::from(i32::MAX));
+    let harness = &model.host.harness;
+    crate::retention::expire(&harness.log_dir, &harness.checkpoint(1)).expect("expire");
+    while harness.log_dir.release_oldest_segment().expect("release") {}
+
+    model.run_seconds(DELAY_SECONDS / 3);
+    assert_eq!(model.host.harness.log_dir.stats().sealed_bytes, 0);
+}
+
+#[test]
+fn pass_slows_producers_only_if_it_has_fallen_behind() {
+    for (skipped_seconds, is_late) in [(0, false), (DELAY_SECONDS / 2, true)] {
+        let mut model = waiting_for_indexed_runs();
+        model.skip_seconds(skipped_seconds);
+        model.run_seconds(DELAY_SECONDS / 3);
+
+        assert_eq!(model.host.requested_paces.borrow()[0].is_late, is_late);
+        assert_eq!(model.unerased_seconds(), None);
+        model.check_kept();
+    }
 }
 
 #[test]

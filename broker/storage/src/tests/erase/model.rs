@@ -4,7 +4,7 @@
 use crate::Error;
 use crate::column_families::ColumnFamilies as _;
 use crate::disk::Disk as _;
-use crate::erase::{Eraser, ErasureHost};
+use crate::erase::{Eraser, ErasureHost, VacatePace};
 use crate::log_dir::relocate;
 use crate::read::{self, ReadRange};
 use crate::runs::rewrite;
@@ -36,8 +36,8 @@ pub struct FakeHost {
     pub deleted_to: BTreeMap<RaftGroupId, Offset>,
     /// How often the eraser has asked about a replica.
     pub lookups: Cell<usize>,
-    /// The rate of each call to vacate a segment, in bytes per second.
-    pub requested_rates: RefCell<Vec<u64>>,
+    /// The pace of each call to vacate a segment.
+    pub requested_paces: RefCell<Vec<VacatePace>>,
     reported_starts: RefCell<BTreeSet<(RaftGroupId, Offset)>>,
 }
 
@@ -97,8 +97,8 @@ impl ErasureHost for FakeHost {
         ids.into_iter().map(checkpoint).collect()
     }
 
-    fn vacate_oldest_segment(&self, bytes_per_second: u64) -> bool {
-        self.requested_rates.borrow_mut().push(bytes_per_second);
+    fn vacate_oldest_segment(&self, pace: VacatePace) -> bool {
+        self.requested_paces.borrow_mut().push(pace);
         self.try_vacate().unwrap_or(false)
     }
 
@@ -138,7 +138,7 @@ impl ErasureModel {
                 stopped: BTreeSet::new(),
                 deleted_to: BTreeMap::new(),
                 lookups: Cell::new(0),
-                requested_rates: RefCell::default(),
+                requested_paces: RefCell::default(),
                 reported_starts: RefCell::default(),
             },
             now_ms: 0,

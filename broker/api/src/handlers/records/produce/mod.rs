@@ -27,7 +27,7 @@ use millrace_partition::{AppendInfo, AppendOrigin, TransactionGuard};
 use millrace_process::clock;
 use millrace_quota::QuotaKind;
 use millrace_raft::RaftError;
-use millrace_replica::{AppendError, MAX_BACKPRESSURE_DELAY};
+use millrace_replica::{AppendError, Backpressure, MAX_BACKPRESSURE_DELAY};
 use millrace_serving::RAFT_SLOT_TIMEOUT;
 use millrace_serving::topics::{self, LocalReplica};
 use millrace_wire::batch;
@@ -102,6 +102,15 @@ pub async fn handle(ctx: &RequestContext, request: ProduceRequest) -> Reply<Prod
     let mut validator = BatchValidator::new(&ctx.broker.memory.codecs, ctx.request_bytes);
     let executor = ctx.executor();
     let mut backpressure_deadline = None;
+    // The connection reads no further request during such a wait, so it slows `acks=0` too.
+    let mut wait_for = async |backpressure: &Backpressure| {
+        let resume_at = backpressure.resume_at(std::time::Instant::now)?;
+        let deadline = *backpressure_deadline
+            .get_or_insert_with(|| Instant::now() + MAX_BACKPRESSURE_DELAY.min(timeout / 2));
+        tokio::time::sleep_until(Instant::from_std(resume_at).min(deadline)).await;
+        Some(clock::now_ms())
+    };
+    now_ms = wait_for(&ctx.caller.backpressure).await.unwrap_or(now_ms);
     let slot_deadline = Instant::now() + RAFT_SLOT_TIMEOUT;
 
     // Start every append before waiting for the result of any.
@@ -119,16 +128,9 @@ pub async fn handle(ctx: &RequestContext, request: ProduceRequest) -> Reply<Prod
         let mut appends = Vec::with_capacity(partition_data.len());
         for data in partition_data {
             let index = data.index;
-            // The connection reads no further request meanwhile, so this slows `acks=0` too.
             let handle = found.ok().and_then(|topic| topic.partition(index));
-            let resume_at =
-                handle.and_then(|handle| handle.backpressure().resume_at(std::time::Instant::now));
-            if let Some(resume_at) = resume_at {
-                let deadline = *backpressure_deadline.get_or_insert_with(|| {
-                    Instant::now() + MAX_BACKPRESSURE_DELAY.min(timeout / 2)
-                });
-                tokio::time::sleep_until(Instant::from_std(resume_at).min(deadline)).await;
-                now_ms = clock::now_ms();
+            if let Some(handle) = handle {
+                now_ms = wait_for(handle.backpressure()).await.unwrap_or(now_ms);
             }
 
             ctx.caller.early_batches.lock().track(
@@ -295,6 +297,11 @@ async fn start_append(
             .handle
             .view()
             .record_retriable_rejection_of(Some(&params.holder));
+    }
+
+    if let Ok(batch) = &validated {
+        let handle = &leader_replica.handle;
+        handle.charge_for_backlog(&ctx.caller.backpressure, batch.len());
     }
 
     // A client is shown with what it sends, and a partition with what it accepts.
