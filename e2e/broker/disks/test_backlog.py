@@ -1,7 +1,6 @@
 """A producer that writes faster than sealing can follow is slowed down, and the log is not."""
 
 import pytest
-
 from harness.metrics import metric
 from harness.sickness.process import PreloadedCluster
 

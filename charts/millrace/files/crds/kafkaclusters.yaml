@@ -526,10 +526,6 @@ spec:
                   messageExpression: '''%s: must be an integer of at least 1048576''.format([[''millrace.sealed.run.bytes'',''millrace.catch.up.bytes.per.second'',''millrace.reassignment.bytes.per.second''].filter(n, n in self && !((self[n] != string(self[n]) || self[n].matches(''^(-?[0-9]{1,18}|9223372036854775807)$'')) && int(self[n]) >= 1048576 && int(self[n]) <= 9223372036854775807))])'
                   reason: FieldValueInvalid
                   rule: '[''millrace.sealed.run.bytes'',''millrace.catch.up.bytes.per.second'',''millrace.reassignment.bytes.per.second''].all(n, !(n in self) || ((self[n] != string(self[n]) || self[n].matches(''^(-?[0-9]{1,18}|9223372036854775807)$'')) && int(self[n]) >= 1048576 && int(self[n]) <= 9223372036854775807))'
-                - message: must be an integer from 134217728 to 1073741824
-                  messageExpression: '''%s: must be an integer from 134217728 to 1073741824''.format([[''millrace.log.replay.bytes''].filter(n, n in self && !((self[n] != string(self[n]) || self[n].matches(''^(-?[0-9]{1,18}|9223372036854775807)$'')) && int(self[n]) >= 134217728 && int(self[n]) <= 1073741824))])'
-                  reason: FieldValueInvalid
-                  rule: '[''millrace.log.replay.bytes''].all(n, !(n in self) || ((self[n] != string(self[n]) || self[n].matches(''^(-?[0-9]{1,18}|9223372036854775807)$'')) && int(self[n]) >= 134217728 && int(self[n]) <= 1073741824))'
                 - message: must be an integer from 2 to 10
                   messageExpression: '''%s: must be an integer from 2 to 10''.format([[''group.share.delivery.count.limit''].filter(n, n in self && !((self[n] != string(self[n]) || self[n].matches(''^(-?[0-9]{1,18}|9223372036854775807)$'')) && int(self[n]) >= 2 && int(self[n]) <= 10))])'
                   reason: FieldValueInvalid
@@ -654,6 +650,10 @@ spec:
                   messageExpression: '''%s: must be an integer from 134217728 to 2199023255552, or -1''.format([[''millrace.log.limit.bytes''].filter(n, n in self && !(self[n] in [-1] || self[n] in [''-1''] || ((self[n] != string(self[n]) || self[n].matches(''^(-?[0-9]{1,18}|9223372036854775807)$'')) && int(self[n]) >= 134217728 && int(self[n]) <= 2199023255552)))])'
                   reason: FieldValueInvalid
                   rule: '[''millrace.log.limit.bytes''].all(n, !(n in self) || (self[n] in [-1] || self[n] in [''-1''] || ((self[n] != string(self[n]) || self[n].matches(''^(-?[0-9]{1,18}|9223372036854775807)$'')) && int(self[n]) >= 134217728 && int(self[n]) <= 2199023255552)))'
+                - message: must be an integer from 134217728 to 8589934592, or -1
+                  messageExpression: '''%s: must be an integer from 134217728 to 8589934592, or -1''.format([[''millrace.log.replay.bytes''].filter(n, n in self && !(self[n] in [-1] || self[n] in [''-1''] || ((self[n] != string(self[n]) || self[n].matches(''^(-?[0-9]{1,18}|9223372036854775807)$'')) && int(self[n]) >= 134217728 && int(self[n]) <= 8589934592)))])'
+                  reason: FieldValueInvalid
+                  rule: '[''millrace.log.replay.bytes''].all(n, !(n in self) || (self[n] in [-1] || self[n] in [''-1''] || ((self[n] != string(self[n]) || self[n].matches(''^(-?[0-9]{1,18}|9223372036854775807)$'')) && int(self[n]) >= 134217728 && int(self[n]) <= 8589934592)))'
                 - message: must be an integer from 67108864 to 1099511627776, or -1
                   messageExpression: '''%s: must be an integer from 67108864 to 1099511627776, or -1''.format([[''millrace.memory.bytes''].filter(n, n in self && !(self[n] in [-1] || self[n] in [''-1''] || ((self[n] != string(self[n]) || self[n].matches(''^(-?[0-9]{1,18}|9223372036854775807)$'')) && int(self[n]) >= 67108864 && int(self[n]) <= 1099511627776)))])'
                   reason: FieldValueInvalid
