@@ -15,8 +15,8 @@ use std::time::{Duration, Instant};
 pub const MAX_BACKPRESSURE_DELAY: Duration = Duration::from_secs(5);
 /// Appends may be this far ahead of the rate without waiting, so that small ones need no timer.
 const BURST: Duration = Duration::from_millis(20);
-/// The longest wait that earlier appends can cause.
-const MAX_DEBT: Duration = Duration::from_secs(2);
+/// The longest wait that earlier appends to a partition can cause.
+const MAX_PARTITION_DEBT: Duration = Duration::from_secs(2);
 
 /// A connection's limit when a backlog begins. It is halved this many times, down to 16 KiB/s, by
 /// the backlog at which the log stalls.
@@ -95,21 +95,23 @@ impl Backpressure {
             .map(|limit| limit.bytes_per_second)
             .min();
         if let Some(rate) = lowest {
-            state.delay(bytes, rate, now);
+            state.delay(bytes, rate, now, MAX_PARTITION_DEBT);
         }
     }
 
-    /// Counts an append against `bytes_per_second`.
+    /// Counts a connection's append against `bytes_per_second`. Many connections can share a flood,
+    /// so each may have to wait for as long as a client tolerates.
     fn charge_at(&self, bytes: usize, bytes_per_second: u64, now: Instant) {
-        self.state.lock().delay(bytes, bytes_per_second, now);
+        let mut state = self.state.lock();
+        state.delay(bytes, bytes_per_second, now, MAX_BACKPRESSURE_DELAY);
     }
 }
 
 impl BackpressureState {
-    fn delay(&mut self, bytes: usize, bytes_per_second: u64, now: Instant) {
+    fn delay(&mut self, bytes: usize, bytes_per_second: u64, now: Instant, max_debt: Duration) {
         let cost = Duration::from_secs_f64(bytes as f64 / bytes_per_second.max(1) as f64);
         let start = self.resume_at.map_or(now, |at| at.max(now));
-        self.resume_at = Some((start + cost).min(now + MAX_DEBT).max(start));
+        self.resume_at = Some((start + cost).min(now + max_debt).max(start));
     }
 }
 
@@ -190,6 +192,15 @@ mod tests {
     }
 
     #[test]
+    fn large_request_delays_its_connection_for_as_long_as_a_client_tolerates() {
+        let connection = Backpressure::default();
+        let now = Instant::now();
+        connection.charge_at(1 << 20, 16 << 10, now);
+        let resume_at = connection.resume_at(|| now);
+        assert_eq!(resume_at, Some(now + MAX_BACKPRESSURE_DELAY));
+    }
+
+    #[test]
     fn producers_are_not_starved_for_the_backlog_of_other_leaders() {
         assert!(limit_kib(128, 5) > 100 << 10);
     }
@@ -207,7 +218,7 @@ mod tests {
         backpressure.limit(PeerId(2), 1_000, at(20));
         backpressure.limit(PeerId(3), 2_000, at(20));
         assert_eq!(append(0, 1_000), Some(at(1)));
-        assert_eq!(append(1, 1_000_000), Some(at(1) + MAX_DEBT));
+        assert_eq!(append(1, 1_000_000), Some(at(1) + MAX_PARTITION_DEBT));
         backpressure.lift(PeerId(2));
         assert_eq!(append(10, 2_000), Some(at(11)));
         backpressure.pause(at(16));

@@ -10,10 +10,10 @@ use millrace_common::ids::Offset;
 use millrace_common::ports::RaftGroupId;
 use millrace_storage::erase::trim_for_space;
 use millrace_storage::indexed;
-use millrace_storage::log_dir::LogDirOptions;
+use millrace_storage::log_dir::{LogDir, LogDirOptions};
 use millrace_storage::retention::{self, EarlyDrop};
 use millrace_storage::runs::sweep;
-use millrace_storage::seal::SealScope;
+use millrace_storage::seal::{self, SealScope};
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -27,6 +27,9 @@ const MAX_SEAL_STEPS: usize = 16;
 
 /// A round punches holes into this many segments of the log.
 const MAX_PUNCHED_SEGMENTS: u64 = 64;
+
+/// The space that copying out a segment can cost for each partition, beyond its records.
+const COPY_OVERHEAD_BYTES: u64 = 4 << 10;
 
 /// A round stops trimming runs once it has copied this many bytes.
 const MAX_TRIM_BYTES: u64 = 1 << 30;
@@ -58,6 +61,8 @@ struct PunchProgress {
     below: u64,
     /// The size of the dead parts of the indexed segments that earlier walks have covered.
     dead_bytes: u64,
+    /// The size of all holes that the current or last walk has passed.
+    hole_bytes: u64,
 }
 
 impl SpaceWork {
@@ -152,8 +157,7 @@ fn punch_holes(host: &LogDirHost, urgent: &AtomicBool) {
             return;
         }
 
-        let segment_bytes = log.bytes().saturating_sub(log.replayed_bytes());
-        let dead_bytes = segment_bytes.saturating_sub(indexed::totals(log_dir).bytes);
+        let dead_bytes = dead_indexed_bytes(log_dir);
         if dead_bytes < progress.dead_bytes + log_dir.options().log.segment_bytes {
             progress.dead_bytes = progress.dead_bytes.min(dead_bytes);
             return;
@@ -161,16 +165,73 @@ fn punch_holes(host: &LogDirHost, urgent: &AtomicBool) {
         *progress = PunchProgress {
             below: log.replay_start(),
             dead_bytes,
+            hole_bytes: 0,
         };
     }
 
     let first = progress.below.saturating_sub(MAX_PUNCHED_SEGMENTS);
     let _sealer = Sealer::lock(host, urgent);
     match indexed::punch_holes(log_dir, first..progress.below) {
-        Ok(bytes) => tracing::info!(path = host.path, bytes, "freed deleted records in the log"),
+        Ok(bytes) => {
+            tracing::info!(path = host.path, bytes, "freed deleted records in the log");
+            progress.hole_bytes += bytes;
+        }
         Err(error) => host.report_fault("cannot free deleted records in the log", &error),
     }
     progress.below = first;
+}
+
+fn indexed_segment_bytes(log_dir: &LogDir) -> u64 {
+    let log = &log_dir.log;
+    log.bytes().saturating_sub(log.replayed_bytes())
+}
+
+/// Returns the size of the indexed segments, without the records of their runs.
+fn dead_indexed_bytes(log_dir: &LogDir) -> u64 {
+    indexed_segment_bytes(log_dir).saturating_sub(indexed::totals(log_dir).bytes)
+}
+
+/// Turns the replayed segments into indexed ones while they have deleted records, so that holes can
+/// free those. Sealing could release them only after all older segments.
+fn index_replayed_segments(host: &LogDirHost, urgent: &AtomicBool) {
+    let log_dir = &host.log_dir;
+    let log = &log_dir.log;
+    let sealer = Sealer::lock(host, urgent);
+
+    for _ in 0..MAX_SEAL_STEPS {
+        let dead_bytes = log.filled_bytes().saturating_sub(unsealed_bytes(host));
+        if dead_bytes < log_dir.options().log.segment_bytes || urgent.load(Ordering::Relaxed) {
+            return;
+        }
+
+        let before = log.replay_start();
+        let (indexed, copied) = seal::groups_pinning_oldest_segment(log_dir)
+            .into_iter()
+            .partition(|group| host.find(*group).is_some());
+        let Ok(round) = sealer.seal_or_index(copied, indexed, SealScope::OldestSegment) else {
+            return;
+        };
+        let has_advanced = round.shortened > 0 || log.replay_start() > before;
+        if !has_advanced
+            && !sealer
+                .unpin(&round.stuck)
+                .is_ok_and(|unpinned| unpinned > 0)
+        {
+            return;
+        }
+    }
+}
+
+/// Returns whether copying out all indexed segments would free more space than it takes. If not, it
+/// would only use up the reserve, which is needed once records are deleted.
+fn is_copy_worthwhile(host: &LogDirHost) -> bool {
+    let log_dir = &host.log_dir;
+    let hole_bytes = host.space_work.punching.lock().hole_bytes;
+    let freed_bytes = dead_indexed_bytes(log_dir).saturating_sub(hole_bytes);
+
+    let segments = indexed_segment_bytes(log_dir) / log_dir.options().log.segment_bytes;
+    let partitions = log_dir.groups.count() as u64;
+    freed_bytes > segments * partitions * COPY_OVERHEAD_BYTES
 }
 
 /// Frees what it can in a full directory, and ends early once that accepts records again.
@@ -195,10 +256,19 @@ fn reclaim_all(host: &LogDirHost, urgent: &AtomicBool) {
     if !log_dir.space.has_free_space() {
         trim_oldest_runs(host, host.partitions(), urgent);
     }
-    vacate_segments(host, urgent, || {
+
+    let has_room = || {
         log_dir.space.restore_reserve();
         log_dir.space.has_free_space()
-    });
+    };
+    if log_dir.log.has_indexed_segments() && !has_room() {
+        index_replayed_segments(host, urgent);
+        punch_holes(host, urgent);
+        if !is_copy_worthwhile(host) {
+            return;
+        }
+    }
+    vacate_segments(host, urgent, has_room);
 }
 
 /// Releases the oldest segments of the shared log until `is_done`.
@@ -226,17 +296,19 @@ fn vacate_segments(host: &LogDirHost, urgent: &AtomicBool, is_done: impl Fn() ->
 /// Returns whether more than half of the shared log's closed segments is deleted records.
 fn is_log_mostly_deleted(host: &LogDirHost) -> bool {
     let log_dir = &host.log_dir;
-    let live_bytes_of = |shared: &Arc<SharedPartition>| {
-        let bytes = log_dir
-            .groups
-            .tail_bytes_from(shared.group, shared.needed_from());
-        bytes.unwrap_or(0)
-    };
-    let unsealed_bytes: u64 = host.partitions().iter().map(live_bytes_of).sum();
-
     let segment_bytes = log_dir.options().log.segment_bytes;
     let closed_bytes = log_dir.log.bytes().saturating_sub(segment_bytes);
-    unsealed_bytes + indexed::totals(log_dir).bytes < closed_bytes / 2
+    unsealed_bytes(host) + indexed::totals(log_dir).bytes < closed_bytes / 2
+}
+
+/// Returns the size of the records in the replayed log that have not been deleted.
+fn unsealed_bytes(host: &LogDirHost) -> u64 {
+    let groups = &host.log_dir.groups;
+    let live_bytes_of = |shared: &Arc<SharedPartition>| {
+        let bytes = groups.tail_bytes_from(shared.group, shared.needed_from());
+        bytes.unwrap_or(0)
+    };
+    host.partitions().iter().map(live_bytes_of).sum()
 }
 
 /// Frees the removed records that share a run with live ones. It continues after the directory

@@ -121,6 +121,12 @@ impl PartitionHandle {
         self.fault().is_some() || self.shared.host().is_ok_and(is_failed)
     }
 
+    /// Starts the erase delay of the replica's directory, ahead of the replica's deletion.
+    pub fn start_erase_delay(&self) {
+        self.shared
+            .with_log_dir(|log_dir| log_dir.erasure.note_removal());
+    }
+
     /// Returns true if the replica's directory has enough free space to accept records.
     pub fn has_free_space(&self) -> bool {
         self.shared

@@ -223,7 +223,7 @@ pub struct LogDirStatus {
     /// The bytes by which writes are further ahead of sealing than they may be.
     pub log_backlog_bytes: u64,
     pub replay_budget_bytes: u64,
-    /// `None` if nothing was written recently.
+    /// `None` if too little was written recently.
     pub share_written_twice: Option<f64>,
     /// `None` if the size of the column families is unavailable.
     pub column_family_bytes: Option<u64>,

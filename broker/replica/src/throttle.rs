@@ -61,8 +61,8 @@ impl<'a> IoThrottle<'a> {
     }
 
     /// Creates a throttle for copying `bytes` of indexed runs. The whole log's excess over its
-    /// budget counts as if the replayed log had it. It is capped, because the budget can shrink
-    /// suddenly.
+    /// largest size counts as if the replayed log had it. It is capped, because that size can shrink
+    /// suddenly. Too many dead bytes alone are no reason to slow producers down.
     pub fn for_copy_out(log_dir: &'a LogDir, urgent: &'a AtomicBool, bytes: u64) -> IoThrottle<'a> {
         let LogBounds {
             budget_bytes,
@@ -71,7 +71,7 @@ impl<'a> IoThrottle<'a> {
         let excess = log_dir
             .log
             .bytes()
-            .saturating_sub(log_dir.log_budget_bytes());
+            .saturating_sub(log_dir.log_budget().max_bytes);
         let midpoint = budget_bytes.midpoint(limit_bytes);
         let used = (budget_bytes + excess).min(midpoint);
         let mut throttle = IoThrottle::with_used(log_dir, urgent, bytes, used);

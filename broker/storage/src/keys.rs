@@ -23,6 +23,7 @@ use millrace_common::ports::RaftGroupId;
 pub const FORMAT_VERSION_KEY: &[u8] = b"v";
 pub const SCRUB_KEY: &[u8] = b"c";
 pub const ERASURE_KEY: &[u8] = b"e";
+pub const ERASURE_PASS_KEY: &[u8] = b"b";
 pub const REPLAY_START_KEY: &[u8] = b"s";
 pub const OPENINGS_KEY: &[u8] = b"o";
 pub const PEER_POSITIONS_KEY: &[u8] = b"p";

@@ -6,6 +6,7 @@ from broker.tiered.support import DirectoryBucket, Partition, cluster_options, t
 from broker.tiered.support import values as random_values
 from harness import assert_stays, wait_until
 from harness.clients import create_topic
+from harness.metrics import metric
 
 from .support import (
     MILLRACE_ONLY,
@@ -18,6 +19,7 @@ from .support import (
 
 pytestmark = MILLRACE_ONLY
 MAX_REPLICAS = 8
+PENDING_AGE = "millrace_erasure_pending_age_seconds"
 KEEP_FOR_AN_HOUR = {RETENTION: 3_600_000}
 # This is several times millrace.remote.storage.delete.delay.ms.
 OBSERVATION_S = 2
@@ -43,6 +45,17 @@ def test_retention_applies_to_kept_topics_and_zero_keeps_none(start_own):
 def test_chosen_erasure_delay_limits_the_retention(start_own):
     _, ctl = start_own({"millrace.erase.delay.ms": 3 * 60_000}, nodes=1)
     assert "gone after 1m," in ctl.error_of("topic undelete orders")
+
+
+def test_chosen_erasure_delay_starts_with_the_deletion(start_own):
+    cluster, ctl = start_own({"millrace.erase.delay.ms": 3_600_000}, nodes=1)
+    node = cluster.nodes[1]
+    create_filled(cluster, "orders")
+    assert metric(node, PENDING_AGE) == 0
+
+    delete(cluster, "orders")
+    wait_until("the delay has started", lambda: metric(node, PENDING_AGE) > 0)
+    assert len(ctl.json("topic list --deleted")) == 1
 
 
 def test_small_topics_give_way_at_the_replica_limit_and_a_large_one_stays(start_own):

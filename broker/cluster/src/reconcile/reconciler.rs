@@ -636,6 +636,15 @@ impl Reconciler {
             partitions[index] = handle;
         }
 
+        // A chosen erase delay counts from the deletion. If the first pass came only after the topic
+        // is removed, it would have no time left to copy a long log.
+        let was_live = before.is_some_and(|before| !before.topic.is_kept());
+        if was_live && updated.topic.is_kept() && broker.explicit_erase_step_ms().is_some() {
+            for handle in partitions.iter().flatten() {
+                handle.start_erase_delay();
+            }
+        }
+
         // A kept topic has no traffic, and must not take a slot of the metrics.
         let counters = if updated.topic.is_kept() {
             self.metrics.topics.other()

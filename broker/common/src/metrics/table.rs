@@ -294,7 +294,8 @@ metrics! {
          0, the busiest producers are slowed down.",
     WRITTEN_TWICE: Gauge "millrace_written_twice_ratio" ["directory"]
         "The share of recent writes that sealing has written to the disk a second time. It covers \
-         ten minutes, or up to two hours at a low rate, and is absent without writes.",
+         ten minutes, or up to two hours at a low rate, and is absent if those writes all fit in \
+         the replayed log.",
     COLUMN_FAMILY_SIZE: Gauge "millrace_column_family_size_bytes" ["directory"]
         "Size of the RocksDB column family files."
         ; "kafka.log:type=Log,name=Size",

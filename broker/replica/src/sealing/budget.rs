@@ -1,10 +1,12 @@
 //! Adapts the budgets of the shared log to its load, about once a second.
 
-use super::lifetime::local_retention;
+use super::lifetime::{local_retention, short_age};
 use crate::log_dir_host::LogDirHost;
+use millrace_common::ports::RaftGroupId;
 use millrace_process::clock::now_ms;
 use millrace_storage::indexed;
 use millrace_storage::log_dir::LogDir;
+use std::collections::HashSet;
 use std::time::Duration;
 
 /// The replayed log holds the writes of this time, so that a follower which pauses briefly finds
@@ -15,23 +17,43 @@ pub(super) const REPLAYED_TIME: Duration = Duration::from_secs(8);
 /// log above its limit.
 const SHRINK_DIVISOR: u64 = 64;
 
-/// Tells the directory how much of its log is records that will expire there.
-pub(super) fn count_live_bytes(host: &LogDirHost) {
+/// Tells the directory how much of its log is records that will expire there, and whether the
+/// oldest ones are among them. Records that stay for longer than `max_lifetime` are not.
+pub(super) fn count_live_bytes(host: &LogDirHost, max_lifetime: Duration) {
     let log_dir = &host.log_dir;
     let now_ms = now_ms();
+    let (pinning, _) = indexed::pinning_oldest_segment(log_dir);
+    let pinning = HashSet::<RaftGroupId>::from_iter(pinning);
 
-    // While the bucket is down, tiered records outlast their local retention.
-    let mut overdue_bytes = 0;
+    let mut total_overdue_bytes = 0;
+    let mut are_oldest_expiring = true;
     for shared in host.partitions() {
         let config = shared.config.read().clone();
+        let retention = local_retention(&config);
+
+        // While the bucket is down, tiered records outlast their local retention.
+        let mut overdue_bytes = 0;
         if config.tiering.is_some()
             && let Ok(group) = log_dir.groups.get(shared.group)
         {
             let from = shared.view.positions().upload_start();
-            overdue_bytes += indexed::overdue_bytes(&group, from, local_retention(&config), now_ms);
+            overdue_bytes = indexed::overdue_bytes(&group, from, retention, now_ms);
+        }
+        total_overdue_bytes += overdue_bytes;
+
+        if pinning.contains(&shared.group) {
+            let expires_by_age = short_age(retention, max_lifetime).is_some();
+            // Only new records push out the old ones.
+            let expires_by_size = retention.max_bytes.is_some()
+                && log_dir.groups.tail_bytes(shared.group).unwrap_or(0) > 0;
+            are_oldest_expiring &= config.cleanup_policy.is_delete()
+                && overdue_bytes == 0
+                && (expires_by_age || expires_by_size);
         }
     }
-    log_dir.count_live_bytes(overdue_bytes);
+
+    log_dir.count_live_bytes(total_overdue_bytes);
+    log_dir.set_oldest_runs_expiring(are_oldest_expiring);
 }
 
 /// Sizes the replayed log for `recent_bytes`, which were written in the last [`REPLAYED_TIME`].

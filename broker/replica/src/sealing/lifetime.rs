@@ -32,13 +32,16 @@ pub(super) struct PartitionLoad {
     /// The partition's records and entries in the replayed log.
     pub tail_bytes: u64,
     pub tail_entries: u64,
+    /// The records that have been copied to the partition's files.
+    pub file_bytes: u64,
     /// The sealed records that wait for their upload to the bucket.
     pub pending_upload_bytes: u64,
 }
 
 /// The limits of a log directory, and its pace.
 pub(super) struct IndexingLimits<'a> {
-    pub budget: LogBudget,
+    /// Returns the budget on a volume with this many more free bytes.
+    pub budget_after_freeing: &'a dyn Fn(u64) -> LogBudget,
     pub max_lifetime: Duration,
     pub max_runs: usize,
     /// A round covers this much of the log, and adds a run to each busy partition.
@@ -51,8 +54,9 @@ pub(super) struct IndexingLimits<'a> {
 struct Candidate {
     group: RaftGroupId,
     span_bytes: f64,
-    /// The partition's part of all writes.
-    share: f64,
+    /// The partition's records in that span that are within their retention.
+    live_bytes: f64,
+    file_bytes: u64,
 }
 
 /// Returns the limits on a topic's records on the disk.
@@ -66,6 +70,12 @@ pub(super) fn local_retention(config: &TopicConfig) -> Retention {
         max_bytes,
         ..Retention::default()
     }
+}
+
+/// Returns the age at which records expire, unless that is above `max_lifetime`.
+pub(super) fn short_age(retention: Retention, max_lifetime: Duration) -> Option<Duration> {
+    let age = Duration::from_millis(retention.max_age_ms?.unsigned_abs());
+    (age <= max_lifetime).then_some(age)
 }
 
 /// Returns the partitions that should get indexed runs. Those with the shortest spans come first.
@@ -83,14 +93,21 @@ pub(super) fn short_lived(
     // A longer log is acceptable only if enough of it is live. That can hold for many partitions
     // together although it does not for the first of them.
     let mut live_bytes = 0.0;
+    let mut file_bytes = 0;
     let mut runs = 0.0;
     let mut accepted = 0;
     for (count, candidate) in (1..).zip(&candidates) {
-        live_bytes += candidate.share * candidate.span_bytes;
+        live_bytes += candidate.live_bytes;
         runs += candidate.span_bytes / limits.round_bytes as f64;
 
+        // The files of indexed partitions expire as fast as the log grows. Without their space, a
+        // broker that has once copied its records might never have the room to stop.
+        file_bytes += candidate.file_bytes;
+        let budget = (limits.budget_after_freeing)(file_bytes);
+
         let dead_bytes = candidate.span_bytes - live_bytes;
-        if dead_bytes <= usable(limits.budget.max_dead_bytes)
+        if candidate.span_bytes <= usable(budget.max_bytes)
+            && dead_bytes <= usable(budget.max_dead_bytes)
             && runs <= usable(limits.max_runs as u64)
         {
             accepted = count;
@@ -114,11 +131,7 @@ fn candidate(
 
     let share = load.tail_bytes as f64 / total_bytes as f64;
     let retention = local_retention(&load.config);
-    let by_age = retention
-        .max_age_ms
-        .map(|ms| Duration::from_millis(ms.unsigned_abs()))
-        .filter(|age| *age <= limits.max_lifetime)
-        .map(|age| (limits.bytes_in)(age) as f64);
+    let by_age = short_age(retention, limits.max_lifetime).map(|age| (limits.bytes_in)(age) as f64);
     let by_size = retention
         .max_bytes
         .map(|bytes| bytes as f64 / share)
@@ -128,14 +141,13 @@ fn candidate(
     // Records stay until they are uploaded, however short their local retention is.
     let span_bytes = by_retention.max(load.pending_upload_bytes as f64 / share);
 
-    let mut max_bytes = limits.budget.max_bytes;
-    if load.tail_bytes < load.tail_entries * MIN_LARGE_ENTRY_BYTES {
-        max_bytes = max_bytes.min(MAX_SMALL_ENTRIES_SPAN_BYTES);
-    }
-    (span_bytes <= usable(max_bytes)).then_some(Candidate {
+    let has_large_entries = load.tail_bytes >= load.tail_entries * MIN_LARGE_ENTRY_BYTES;
+    let is_readable = has_large_entries || span_bytes <= usable(MAX_SMALL_ENTRIES_SPAN_BYTES);
+    is_readable.then_some(Candidate {
         group: load.group,
         span_bytes,
-        share,
+        live_bytes: share * by_retention,
+        file_bytes: load.file_bytes,
     })
 }
 
@@ -162,6 +174,7 @@ mod tests {
             config: Arc::new(config),
             tail_bytes: tail_mib * MIB,
             tail_entries: tail_mib * 64,
+            file_bytes: 0,
             pending_upload_bytes: 0,
         }
     }
@@ -174,7 +187,7 @@ mod tests {
     /// Returns the positions of the partitions that are indexed on a volume of a terabyte.
     fn indexed(mib_per_second: u64, loads: impl IntoIterator<Item = PartitionLoad>) -> Vec<u64> {
         let limits = IndexingLimits {
-            budget: LogBudget {
+            budget_after_freeing: &|_| LogBudget {
                 max_bytes: 450 * GIB,
                 max_dead_bytes: 64 * GIB,
             },
@@ -240,8 +253,8 @@ mod tests {
             pending_upload_bytes: gib * GIB,
             ..keeping(1, 1)
         };
-        assert_eq!(indexed(60, [stuck(300)]), [0]);
-        assert!(indexed(60, [stuck(400)]).is_empty());
+        assert_eq!(indexed(60, [stuck(50)]), [0]);
+        assert!(indexed(60, [stuck(55)]).is_empty());
     }
 
     #[test]

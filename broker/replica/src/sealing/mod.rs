@@ -88,7 +88,7 @@ impl SealingState {
         self.is_erasure_late.store(is_late, Ordering::Relaxed);
     }
 
-    /// Returns the part of the recent writes that was also copied, if there were any.
+    /// Returns the part of the recent writes that was also copied, if there were enough.
     pub fn share_written_twice(&self) -> Option<f64> {
         *self.share_written_twice.lock()
     }
@@ -108,6 +108,7 @@ pub(super) fn run(
     let mut released_at = Instant::now();
     let mut written_at_step = 0;
     let mut reported_segment = None;
+    budget::count_live_bytes(host, max_lifetime);
 
     while stop.recv_timeout(wait) == Err(RecvTimeoutError::Timeout) {
         wait = POLL_INTERVAL;
@@ -118,7 +119,7 @@ pub(super) fn run(
         let mut result = Ok(false);
         if log_dir.log.over_budget() {
             result = seal_older_half(host, &pace, max_lifetime, urgent);
-            budget::count_live_bytes(host);
+            budget::count_live_bytes(host, max_lifetime);
         }
 
         if log_dir.log.has_indexed_segments() {
@@ -149,7 +150,7 @@ pub(super) fn run(
             released_at = Instant::now();
             // Errors have been logged, and the next interval retries.
             let _ = release_unused_files(&Sealer::lock(host, urgent), log_dir);
-            follow_load(host, &mut pace);
+            follow_load(host, &mut pace, max_lifetime);
         }
 
         match result {
@@ -169,15 +170,16 @@ fn sample(log_dir: &LogDir) -> PaceSample {
     }
 }
 
-fn follow_load(host: &LogDirHost, pace: &mut LogPace) {
+fn follow_load(host: &LogDirHost, pace: &mut LogPace, max_lifetime: Duration) {
     let log_dir = &host.log_dir;
     let now = sample(log_dir);
     pace.record(now);
-    *host.sealing.share_written_twice.lock() = pace.share_written_twice(now);
+    let replayed_bytes = log_dir.log.bounds().budget_bytes;
+    *host.sealing.share_written_twice.lock() = pace.share_written_twice(now, replayed_bytes);
 
     budget::size_replayed_log(log_dir, pace.bytes_in(budget::REPLAYED_TIME, now));
     if log_dir.log.has_indexed_segments() {
-        budget::count_live_bytes(host);
+        budget::count_live_bytes(host, max_lifetime);
     }
 }
 
@@ -217,7 +219,8 @@ fn groups_to_index(
 ) -> BTreeSet<RaftGroupId> {
     let log_dir = &host.log_dir;
     let options = log_dir.options();
-    let budget = log_dir.log_budget();
+    let available_bytes = log_dir.available_bytes();
+    let budget = log_dir.log_budget_for(available_bytes);
     if budget.max_bytes / 2 < log_dir.log.bounds().budget_bytes
         || indexed::totals(log_dir).runs >= options.max_indexed_runs
     {
@@ -236,7 +239,7 @@ fn groups_to_index(
     } else {
         let now = sample(log_dir);
         let limits = IndexingLimits {
-            budget,
+            budget_after_freeing: &|bytes| log_dir.log_budget_for(available_bytes + bytes),
             max_lifetime,
             max_runs: options.max_indexed_runs,
             round_bytes: log_dir.log.bounds().budget_bytes / 2,
@@ -276,6 +279,7 @@ fn load_of(log_dir: &LogDir, shared: &SharedPartition) -> PartitionLoad {
         config,
         tail_bytes: groups.tail_bytes(group).unwrap_or(0),
         tail_entries: groups.tail_entries(group),
+        file_bytes: groups.run_file_bytes(group),
         pending_upload_bytes,
     }
 }

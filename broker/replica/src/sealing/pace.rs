@@ -46,16 +46,17 @@ impl LogPace {
         (bytes as f64 * duration.div_duration_f64(now.at - since.at)) as u64
     }
 
-    /// Returns the bytes that were recently sealed for each byte written, if any were written.
-    pub fn share_written_twice(&self, now: PaceSample) -> Option<f64> {
+    /// Returns the bytes that were recently sealed for each byte written. That is unknown until the
+    /// writes exceed `replayed_bytes`, because no round needs to seal any of them before.
+    pub fn share_written_twice(&self, now: PaceSample, replayed_bytes: u64) -> Option<f64> {
         let written_since = |sample: &PaceSample| now.written_bytes - sample.written_bytes;
         let since = self.newest_where(|sample| {
             now.at - sample.at >= SHARE_MIN_TIME && written_since(sample) >= SHARE_MIN_BYTES
         });
 
         let sealed = (now.sealed_bytes - since.sealed_bytes) as f64;
-        let written = written_since(&since) as f64;
-        (written > 0.0).then(|| (sealed / written).min(1.0))
+        let written = written_since(&since);
+        (written > replayed_bytes).then(|| (sealed / written as f64).min(1.0))
     }
 
     /// Returns the newest sample that is old enough, or else the oldest.
@@ -96,15 +97,15 @@ mod tests {
     fn share_written_twice_covers_only_recent_writes() {
         let start = Instant::now();
         let mut pace = LogPace::new(sample(start, 0, 0, 0), Duration::from_hours(2));
-        assert_eq!(pace.share_written_twice(sample(start, 9, 0, 0)), None);
+        assert_eq!(pace.share_written_twice(sample(start, 9, 1, 0), GIB), None);
 
         pace.record(sample(start, 600, 8, 8));
         assert_eq!(
-            pace.share_written_twice(sample(start, 600, 8, 8)),
+            pace.share_written_twice(sample(start, 600, 8, 8), GIB),
             Some(1.0)
         );
         assert_eq!(
-            pace.share_written_twice(sample(start, 1200, 16, 10)),
+            pace.share_written_twice(sample(start, 1200, 16, 10), GIB),
             Some(0.25)
         );
     }

@@ -6,14 +6,17 @@
 //! Only expired records in a run may stay until a deadline, which then counts as their removal.
 //!
 //! - `pass.rs`: the stages of a pass.
+//! - `stored_pass.rs`: the row with which a pass continues after a restart.
 //! - `trim.rs`: removing the records below the log start offset from sealed runs.
 //!
 //! **Invariant:** the time of the oldest removal is kept, in memory and in a metadata row, until a
 //! pass that started after the removal has finished without any failure.
 
 mod pass;
+mod stored_pass;
 mod trim;
 
+pub(crate) use stored_pass::StoredPass;
 pub use trim::trim_for_space;
 
 use crate::column_families::RowChange;
@@ -112,7 +115,8 @@ impl ErasureSignals {
         *self.status.lock()
     }
 
-    pub(crate) fn note_removal(&self) {
+    /// Makes a pass due a third of the delay from now, unless one is due sooner.
+    pub fn note_removal(&self) {
         self.removed.store(true, Ordering::SeqCst);
     }
 
@@ -173,8 +177,11 @@ pub struct Eraser {
     pass: Option<(ErasurePass, i64)>,
     /// The earliest deadline of the expired records that passes have left in runs.
     deadline_ms: Option<i64>,
-    /// The value of the metadata row.
+    /// When the last pass began. It covers no later removal.
+    pass_began_ms: i64,
+    /// The values of the metadata rows.
     stored_ms: Option<i64>,
+    stored_pass: Option<StoredPass>,
     /// The time at which the last pass failed.
     failed_ms: Option<i64>,
 }
@@ -211,9 +218,16 @@ impl Eraser {
             pending_ms: stored_ms,
             pass: None,
             deadline_ms: trim::earliest_deadline_ms(log_dir),
+            pass_began_ms: now_ms,
             stored_ms,
+            stored_pass: StoredPass::load(log_dir),
             failed_ms: None,
         };
+        if let (Some(pass), Some(since_ms)) = (eraser.stored_pass, stored_ms) {
+            eraser.pass = Some((ErasurePass::resumed(pass.first_new_segment), since_ms));
+            eraser.pending_ms = Some(pass.uncovered_since_ms);
+        }
+
         eraser.check_for_removals(log_dir, now_ms);
         eraser.publish(log_dir, 0);
         eraser
@@ -225,8 +239,10 @@ impl Eraser {
         if (now_ms - self.started_ms).abs() >= MAX_STARTUP_WAIT_MS.min(self.delay_ms / 3) {
             self.replaying.clear();
         }
-        let is_due = self.is_pass_due(now_ms) && !self.awaits_replicas(host);
-        if is_due {
+        let is_due = self.is_pass_due(now_ms);
+        let awaits_replicas = (is_due || self.pass.is_some()) && self.awaits_replicas(host);
+        if is_due && !awaits_replicas {
+            self.pass_began_ms = now_ms;
             self.pass = self
                 .pending_ms
                 .take()
@@ -246,6 +262,10 @@ impl Eraser {
         let Some((pass, since_ms)) = &mut self.pass else {
             return false;
         };
+        if awaits_replicas {
+            return false;
+        }
+
         let since_ms = *since_ms;
         let times = PassTimes {
             since_ms,
@@ -288,6 +308,10 @@ impl Eraser {
 
     /// Returns true while replicas are still starting. A pass would take them for exempt.
     fn awaits_replicas(&mut self, host: &dyn ErasureHost) -> bool {
+        if self.replaying.is_empty() {
+            return false;
+        }
+
         let started = self
             .replaying
             .keys()
@@ -335,16 +359,32 @@ impl Eraser {
         *log_dir.erasure.status.lock() = status;
     }
 
-    /// Brings the metadata row up to date.
+    /// Brings the metadata rows up to date.
     fn store(&mut self, log_dir: &LogDir) {
         let oldest_ms = self.oldest_removal_ms();
-        if oldest_ms == self.stored_ms {
+        let pass = self.pass.as_ref().and_then(|(pass, _)| {
+            Some(StoredPass {
+                first_new_segment: pass.first_new_segment?,
+                uncovered_since_ms: self.pending_ms.unwrap_or(self.pass_began_ms),
+            })
+        });
+        if oldest_ms == self.stored_ms && pass == self.stored_pass {
             return;
         }
-        let change = (keys::ERASURE_KEY.to_vec(), oldest_ms.map(encode_number));
+
+        let changes = [
+            (keys::ERASURE_KEY.to_vec(), oldest_ms.map(encode_number)),
+            (
+                keys::ERASURE_PASS_KEY.to_vec(),
+                pass.map(StoredPass::encode),
+            ),
+        ];
         let rows = log_dir.rows.lock();
-        match rows.and_then(|mut rows| rows.commit(&[change])) {
-            Ok(()) => self.stored_ms = oldest_ms,
+        match rows.and_then(|mut rows| rows.commit(&changes)) {
+            Ok(()) => {
+                self.stored_ms = oldest_ms;
+                self.stored_pass = pass;
+            }
             // The next step retries. A full or failed disk has its own log message.
             Err(error) => tracing::debug!(%error, "cannot store the time of the oldest removal"),
         }

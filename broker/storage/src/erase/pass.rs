@@ -68,6 +68,8 @@ pub(super) enum PassProgress {
 #[derive(Default)]
 pub(super) struct ErasurePass {
     stage: PassStage,
+    /// The segment with which the pass has continued the log, once it has.
+    pub first_new_segment: Option<u64>,
     stalled_steps: u32,
     first_failure: Option<ErasureError>,
     /// The earliest deadline of the expired records that the pass has left in runs.
@@ -75,6 +77,15 @@ pub(super) struct ErasurePass {
 }
 
 impl ErasurePass {
+    /// Returns a pass that had continued the log with `first_new_segment` before a restart.
+    pub fn resumed(first_new_segment: u64) -> ErasurePass {
+        ErasurePass {
+            stage: PassStage::Vacate(first_new_segment),
+            first_new_segment: Some(first_new_segment),
+            ..ErasurePass::default()
+        }
+    }
+
     pub fn step(
         &mut self,
         log_dir: &LogDir,
@@ -98,6 +109,7 @@ impl ErasurePass {
         let Some(segment) = rolled else {
             return Ok(PassProgress::Advanced);
         };
+        self.first_new_segment = Some(segment);
         self.enter(PassStage::Vacate(segment));
         // The pause lets followers receive the newest entries before they are sealed.
         Ok(PassProgress::Waiting)

@@ -325,6 +325,12 @@ impl SharedLog {
         self.poison_on_failure(rolled)
     }
 
+    /// Restores the effect of a [`SharedLog::roll_to_new_file`] from before a restart, which
+    /// returned `segment`. No segment may have been released since the log was opened.
+    pub fn resume_erasure(&mut self, segment: u64) {
+        self.erase_below = segment;
+    }
+
     /// Returns true if `segment` precedes the last [`SharedLog::roll_to_new_file`].
     pub fn is_being_erased(&self, segment: u64) -> bool {
         segment < self.erase_below

@@ -217,6 +217,12 @@ impl GroupTable {
         runs.from(from).iter().map(|run| run.bytes).sum()
     }
 
+    /// Returns the size of a group's runs that are not indexed, or 0 if the group does not exist.
+    pub fn run_file_bytes(&self, id: RaftGroupId) -> u64 {
+        let runs = self.get(id).map(|group| group.runs()).unwrap_or_default();
+        runs.bytes() - runs.indexed_totals().bytes
+    }
+
     /// Returns the approximate size of a group's unsealed records.
     pub fn tail_bytes(&self, id: RaftGroupId) -> Result<u64, Error> {
         self.tail_bytes_from(id, Offset(0))

@@ -53,7 +53,7 @@ pub(crate) use row_store::RowStore;
 use super::cache::TailCache;
 use super::column_families::ColumnFamilies;
 use super::disk::Disk;
-use super::erase::ErasureSignals;
+use super::erase::{ErasureSignals, StoredPass};
 use super::error::Error;
 use super::group_log::GroupLog;
 use super::log::{LogOptions, Position, Record, RecordLocation, SharedLog};
@@ -67,7 +67,7 @@ use opening::{check_format, check_indexed_runs, read_replay_start, read_rows, re
 use positions::{Openings, PeerPositions};
 use salvage::SalvageFiles;
 use std::collections::BTreeMap;
-use std::sync::atomic::AtomicU64;
+use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::sync::{Arc, OnceLock};
 
 #[derive(Clone, Debug)]
@@ -147,6 +147,8 @@ pub struct LogDir {
     pub latency: DiskLatency,
     /// See [`LogDir::count_live_bytes`].
     live_indexed_bytes: AtomicU64,
+    /// See [`LogDir::set_oldest_runs_expiring`].
+    are_oldest_runs_expiring: AtomicBool,
     openings: Openings,
     cache: TailCache,
     pub(crate) counters: Arc<Counters>,
@@ -290,12 +292,16 @@ impl LogDir {
             cache: TailCache::new(options.cache_bytes),
             scrub: ScrubProgress::default(),
             live_indexed_bytes: AtomicU64::new(0),
+            are_oldest_runs_expiring: AtomicBool::new(false),
             space,
             erasure,
             counters,
             options,
         };
 
+        if let Some(pass) = StoredPass::load(&log_dir) {
+            log_dir.log.lock().resume_erasure(pass.first_new_segment);
+        }
         log_dir.store_opening();
         log_dir.count_live_bytes(0);
         for (id, entries) in rejected {

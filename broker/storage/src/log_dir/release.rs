@@ -43,6 +43,17 @@ pub struct NeededSegments {
 
 impl LogDir {
     pub fn log_budget(&self) -> LogBudget {
+        self.log_budget_for(self.available_bytes())
+    }
+
+    /// Returns the size of the log and the free space together.
+    pub fn available_bytes(&self) -> u64 {
+        let free_bytes = self.space.free_bytes().unwrap_or(0);
+        self.log.bytes().saturating_add(free_bytes)
+    }
+
+    /// Returns the budget that the log has if this many bytes are `available`.
+    pub fn log_budget_for(&self, available: u64) -> LogBudget {
         let min = self.options.log_budget_bytes;
         let max = self.options.max_log_budget_bytes;
         if max <= min {
@@ -52,8 +63,6 @@ impl LogDir {
             };
         }
 
-        let free_bytes = self.space.free_bytes().unwrap_or(0);
-        let available = self.log.bytes().saturating_add(free_bytes);
         let dead_bytes = self.options.max_dead_bytes;
         LogBudget {
             max_bytes: (available / AVAILABLE_SPACE_DIVISOR).clamp(min, max),
@@ -66,8 +75,20 @@ impl LogDir {
     /// Returns the size to which the whole log, including its indexed segments, may grow now.
     pub fn log_budget_bytes(&self) -> u64 {
         let budget = self.log_budget();
+        if self.are_oldest_runs_expiring.load(Ordering::Relaxed) {
+            return budget.max_bytes;
+        }
+
         let live_bytes = self.live_indexed_bytes.load(Ordering::Relaxed);
         budget.max_bytes.min(live_bytes + budget.max_dead_bytes)
+    }
+
+    /// Suspends the limit on dead bytes while the oldest segment's runs will expire by themselves.
+    /// The dead bytes can be at the log's other end, so that only a copy of all runs would free
+    /// them sooner.
+    pub fn set_oldest_runs_expiring(&self, are_expiring: bool) {
+        self.are_oldest_runs_expiring
+            .store(are_expiring, Ordering::Relaxed);
     }
 
     /// Updates the size of the indexed runs in the budget. `overdue_bytes` of them should have

@@ -65,6 +65,24 @@ fn pass_copies_no_indexed_run_that_expires_in_time() {
 }
 
 #[test]
+fn pass_copies_no_newer_runs_after_a_restart() {
+    let mut model = waiting_for_indexed_runs();
+    (0..20).for_each(|_| model.append(2, 2, 800));
+    model.host.harness.index(&[1, 2, 3]).expect("index");
+
+    // The old segments are released before the eraser's first step, and must not be recycled.
+    let mut model = model.crash(0);
+    model.advance_log_start(1, i64::from(i32::MAX));
+    let harness = &model.host.harness;
+    crate::retention::expire(&harness.log_dir, &harness.checkpoint(1)).expect("expire");
+    while harness.log_dir.release_oldest_segment().expect("release") {}
+
+    model.run_seconds(DELAY_SECONDS / 2);
+    assert_eq!(model.host.harness.log_dir.stats().sealed_bytes, 0);
+    assert_eq!(model.unerased_seconds(), None);
+}
+
+#[test]
 fn pass_slows_producers_only_if_it_has_fallen_behind() {
     for (skipped_seconds, is_late) in [(0, false), (DELAY_SECONDS / 2, true)] {
         let mut model = waiting_for_indexed_runs();

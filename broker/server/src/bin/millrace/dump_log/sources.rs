@@ -191,12 +191,13 @@ fn dump_directory<W: Write>(path: &Path, printer: &mut Printer<'_, W>) -> Result
         printer.report_error(&format!("{}: {row}", path.join("families").display()));
     }
 
-    // Scan the shared log once, to find the entries of each group.
+    // Scan the replayed log once, to find the entries of each group. Older segments can have holes,
+    // and their records are read through the indexed runs.
     let mut names = PartitionNames::default();
     names.load_snapshot(&directory);
     let mut files = BTreeMap::new();
     let mut tails: BTreeMap<RaftGroupId, LogTail> = BTreeMap::new();
-    for path in directory.segments().map_err(DumpError::Input)? {
+    for path in directory.replayed_segments().map_err(DumpError::Input)? {
         let file = match SegmentFile::open(&path) {
             Ok(file) => file,
             Err(error) => {
