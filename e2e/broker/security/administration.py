@@ -1,6 +1,7 @@
 """Administrative changes, made as the super user "admin"."""
 
 import base64
+import time
 import uuid
 
 from confluent_kafka.admin import (
@@ -17,6 +18,9 @@ from harness.security import password, sasl_login
 from .raw_client import NONE, connect, is_accepted
 
 BROKER_RESOURCE = 4
+
+# A new partition normally has its preferred leader long before this.
+FIRST_ELECTION_S = 5
 
 
 def request(cluster, api, version, body, node=None):
@@ -51,7 +55,17 @@ def _wait_until_leading(cluster, node, topic):
             response = connection.request("ListOffsets", 6, body)
             return response["Topics"][0]["Partitions"][0]["ErrorCode"] == NONE
 
-        wait_until(f"node {node.id} leads its partition of {topic}", is_leading)
+        def elect_unless_leading():
+            if is_leading():
+                return True
+            # After a pause of the machine's disk, the node would wait minutes for a rebalance.
+            if time.monotonic() > elect_at:
+                chosen = [{"Topic": topic, "Partitions": [node.id - 1]}]
+                request(cluster, "ElectLeaders", 2, {"TopicPartitions": chosen, "TimeoutMs": 5000})
+            return False
+
+        elect_at = time.monotonic() + FIRST_ELECTION_S
+        wait_until(f"node {node.id} leads its partition of {topic}", elect_unless_leading)
 
 
 def create_user(cluster, user):

@@ -16,8 +16,8 @@ from .runner import row
 pytestmark = pytest.mark.quick
 
 # The demo has its own suite.
-# The suite `disks` tests `topic discard-damaged`.
-TESTED_ELSEWHERE = ("discard-damaged", "demo", "help")
+# The suite `disks` tests `topic discard-damaged`, and `tiered` tests `restore-point`.
+TESTED_ELSEWHERE = ("discard-damaged", "restore-point", "demo", "help")
 
 
 def commands(ctl, parent=""):
