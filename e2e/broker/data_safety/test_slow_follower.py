@@ -27,7 +27,8 @@ int fdatasync(int descriptor) {
 """
 
 
-@pytest.mark.expect_warnings(*CLUSTER_STARTING)
+# If the test takes long enough, the follower notices that it is slow.
+@pytest.mark.expect_warnings(*CLUSTER_STARTING, "broker is sick.*slow_syncs", "has demoted itself")
 def test_slow_follower_stays_in_the_isr_but_leads_only_after_catching_up(start_cluster, tmp_path):
     source, library, flag = tmp_path / "slow.c", tmp_path / "slow.so", tmp_path / "slow"
     source.write_text(SLOW_SYNC)
