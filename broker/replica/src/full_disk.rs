@@ -181,14 +181,10 @@ fn punch_holes(host: &LogDirHost, urgent: &AtomicBool) {
     progress.below = first;
 }
 
-fn indexed_segment_bytes(log_dir: &LogDir) -> u64 {
-    let log = &log_dir.log;
-    log.bytes().saturating_sub(log.replayed_bytes())
-}
-
 /// Returns the size of the indexed segments, without the records of their runs.
 fn dead_indexed_bytes(log_dir: &LogDir) -> u64 {
-    indexed_segment_bytes(log_dir).saturating_sub(indexed::totals(log_dir).bytes)
+    let segment_bytes = log_dir.log.indexed_segment_bytes();
+    segment_bytes.saturating_sub(indexed::totals(log_dir).bytes)
 }
 
 /// Turns the replayed segments into indexed ones while they have deleted records, so that holes can
@@ -229,7 +225,7 @@ fn is_copy_worthwhile(host: &LogDirHost) -> bool {
     let hole_bytes = host.space_work.punching.lock().hole_bytes;
     let freed_bytes = dead_indexed_bytes(log_dir).saturating_sub(hole_bytes);
 
-    let segments = indexed_segment_bytes(log_dir) / log_dir.options().log.segment_bytes;
+    let segments = log_dir.log.indexed_segment_bytes() / log_dir.options().log.segment_bytes;
     let partitions = log_dir.groups.count() as u64;
     freed_bytes > segments * partitions * COPY_OVERHEAD_BYTES
 }

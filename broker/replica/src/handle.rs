@@ -121,7 +121,8 @@ impl PartitionHandle {
         self.fault().is_some() || self.shared.host().is_ok_and(is_failed)
     }
 
-    /// Starts the erase delay of the replica's directory, ahead of the replica's deletion.
+    /// Schedules an erasure pass in the replica's log directory, as if its records had been removed
+    /// now. A deleted topic's replicas are kept for a while, but its erasure deadline runs already.
     pub fn start_erase_delay(&self) {
         self.shared
             .with_log_dir(|log_dir| log_dir.erasure.note_removal());

@@ -100,10 +100,7 @@ impl ScrubProgress {
 pub fn pass_bytes(log_dir: &LogDir) -> u64 {
     let counts = log_dir.runs.files.file_counts();
     let file_bytes = log_dir.runs.disk_bytes().unwrap_or(0);
-    let indexed_bytes = log_dir
-        .log
-        .bytes()
-        .saturating_sub(log_dir.log.replayed_bytes());
+    let indexed_bytes = log_dir.log.indexed_segment_bytes();
     file_bytes + indexed_bytes + (counts.open + counts.closed) as u64 * MIN_STEP_BYTES
 }
 

@@ -203,8 +203,7 @@ fn release_unused_files(sealer: &Sealer<'_>, log_dir: &LogDir) -> Result<(), NoP
 
 /// Returns whether the indexed segments consist mostly of records that were deleted or copied.
 fn has_sparse_indexed_segments(log_dir: &LogDir) -> bool {
-    let log = &log_dir.log;
-    let segment_bytes = log.bytes().saturating_sub(log.replayed_bytes());
+    let segment_bytes = log_dir.log.indexed_segment_bytes();
     segment_bytes > 0 && indexed::totals(log_dir).bytes < segment_bytes / MIN_INDEXED_DIVISOR
 }
 

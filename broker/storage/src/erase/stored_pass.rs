@@ -1,7 +1,7 @@
 //! The metadata row with which an erasure pass continues after a restart.
 //!
-//! A pass that began anew would also have to empty the segments that were written since its first
-//! start. Their indexed runs cannot expire in the time that is left, so it would copy them all.
+//! A pass that started over would also have to empty the segments that were written since its
+//! first start. Their indexed runs cannot expire in the time that is left, so it would copy them all.
 
 use crate::keys;
 use crate::log_dir::LogDir;
@@ -18,7 +18,7 @@ pub(crate) struct StoredPass {
 }
 
 impl StoredPass {
-    /// Beginning anew is always safe, so a row that is bad or does not fit the log counts as none.
+    /// Starting over is always safe, so a row that is bad or does not fit the log counts as none.
     pub fn load(log_dir: &LogDir) -> Option<StoredPass> {
         let row = log_dir.rows.get(keys::ERASURE_PASS_KEY).ok()??;
         let pass = StoredPass::decode(&row).ok()?;

@@ -292,7 +292,7 @@ impl DirectoryLog {
 
         let is_fixed = self.options.max_log_budget_bytes <= self.options.log_budget_bytes;
         if is_fixed {
-            let indexed_bytes = self.bytes().saturating_sub(self.replayed_bytes());
+            let indexed_bytes = self.indexed_segment_bytes();
             let whole_excess =
                 (indexed_bytes + filled_bytes).saturating_sub(self.options.log_limit_bytes);
             if indexed_bytes == 0 || whole_excess == 0 {
@@ -325,6 +325,11 @@ impl DirectoryLog {
         let headroom = bounds.limit_bytes.saturating_sub(bounds.budget_bytes);
         let headroom = headroom.min(bounds.budget_bytes / 2);
         (headroom / MAX_BACKLOG_DIVISOR).max(self.options.log.segment_bytes / 2)
+    }
+
+    /// Returns the size of the segments that a restart does not replay.
+    pub fn indexed_segment_bytes(&self) -> u64 {
+        self.bytes().saturating_sub(self.replayed_bytes())
     }
 
     /// Returns true if the log has segments other than the one being written.
